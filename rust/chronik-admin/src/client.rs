@@ -1,8 +1,8 @@
 //! Tracks the nodes and the controller of a cluster, and retries requests when either changes.
 
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use chronik_sorted::SortedMap;
 use chronik_wire::api::Request;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::metadata::{
@@ -24,7 +24,7 @@ pub struct Client<'a> {
     pub(crate) console: &'a dyn Console,
     pub(crate) timeout: Duration,
     /// The running nodes, from the latest Metadata response.
-    pub(crate) nodes: SortedMap<i32, MetadataResponseBroker>,
+    pub(crate) nodes: BTreeMap<i32, MetadataResponseBroker>,
     /// The controller's id from the latest Metadata response, or -1.
     pub(crate) controller: i32,
 }
@@ -32,7 +32,7 @@ pub struct Client<'a> {
 impl<'a> Client<'a> {
     /// Does not connect yet. A command gives up after `timeout` without progress.
     pub fn new(transport: &'a mut dyn Transport, console: &'a dyn Console, timeout: Duration) -> Client<'a> {
-        Client { transport, console, timeout, nodes: SortedMap::new(), controller: -1 }
+        Client { transport, console, timeout, nodes: BTreeMap::new(), controller: -1 }
     }
 
     pub(crate) fn is_running(&self, node: i32) -> bool {

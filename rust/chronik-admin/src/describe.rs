@@ -1,6 +1,7 @@
 //! `cluster describe`: shows the nodes, the controller, unhealthy partitions, background tasks and problems.
 
-use chronik_sorted::SortedSet;
+use std::collections::BTreeSet;
+
 use chronik_wire::messages::describe_log_dirs::{METADATA_TOPIC, ReplicaReport};
 use chronik_wire::messages::describe_quorum::{DescribeQuorumRequest, PartitionRequest, TopicRequest};
 use chronik_wire::messages::list_partition_reassignments::ListPartitionReassignmentsRequest;
@@ -33,7 +34,7 @@ struct ClusterState {
     partitions: Option<usize>,
     partitions_in_trouble: Vec<PartitionRow>,
     work: Vec<Task>,
-    notes: SortedSet<String>,
+    notes: BTreeSet<String>,
     problems: Vec<Problem>,
 }
 
@@ -167,7 +168,7 @@ fn read_quorum(client: &mut Client) -> Result<(i32, Vec<i32>)> {
 /// as the replica's size relative to the leader's.
 fn collect_tasks(client: &mut Client, storages: &Storages, unhealthy: &[PartitionRow]) -> Result<Vec<Task>> {
     let mut tasks: Vec<Task> = storages.values().flat_map(|storage| storage.tasks.clone()).collect();
-    let reported: SortedSet<TopicPartition> = tasks.iter().filter_map(Task::key).collect();
+    let reported: BTreeSet<TopicPartition> = tasks.iter().filter_map(Task::key).collect();
     let mut lagging = Vec::new();
     for row in unhealthy.iter().filter(|row| !reported.contains(&row.key)) {
         let Some(leader) = row.leader.filter(|leader| storages.contains_key(leader)) else { continue };

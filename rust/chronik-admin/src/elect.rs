@@ -1,6 +1,7 @@
 //! `cluster elect`: holds preferred or unclean leader elections.
 
-use chronik_sorted::SortedSet;
+use std::collections::BTreeSet;
+
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::elect_leaders::{ElectLeadersRequest, TopicPartitions};
 use serde::Serialize;
@@ -113,7 +114,7 @@ pub(crate) fn select_partitions(
             "topic '{topic}' has no partition {unknown}; expected 0 to {last}"
         )));
     }
-    let requested: SortedSet<i32> = partitions.iter().copied().collect();
+    let requested: BTreeSet<i32> = partitions.iter().copied().collect();
     let partitions = all.filter(|partition| requested.is_empty() || requested.contains(partition)).collect();
     Ok(Some(TopicPartitions { topic: topic.to_owned(), partitions }))
 }

@@ -1,8 +1,8 @@
 //! The partitions of a cluster and their reassignments, by topic name and index.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
-use chronik_sorted::SortedMap;
 use chronik_wire::messages::describe_log_dirs::METADATA_TOPIC;
 use chronik_wire::messages::list_partition_reassignments::{
     ListPartitionReassignmentsResponse, OngoingPartitionReassignment,
@@ -16,8 +16,8 @@ pub(crate) struct TopicPartition {
     pub(crate) partition: i32,
 }
 
-pub(crate) type Partitions = SortedMap<TopicPartition, MetadataResponsePartition>;
-pub(crate) type Reassignments = SortedMap<TopicPartition, OngoingPartitionReassignment>;
+pub(crate) type Partitions = BTreeMap<TopicPartition, MetadataResponsePartition>;
+pub(crate) type Reassignments = BTreeMap<TopicPartition, OngoingPartitionReassignment>;
 
 impl TopicPartition {
     pub(crate) fn new(topic: &str, partition: i32) -> TopicPartition {

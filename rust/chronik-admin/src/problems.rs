@@ -1,6 +1,7 @@
 //! Derives the problems of a cluster from a [`Survey`], and gives each its one remedy.
 
-use chronik_sorted::{SortedMap, SortedSet};
+use std::collections::{BTreeMap, BTreeSet};
+
 use chronik_wire::messages::describe_log_dirs::{Finding, ReplicaReport};
 use serde::Serialize;
 
@@ -86,14 +87,14 @@ fn missing_votes(survey: &Survey, group: &Group) -> String {
         };
         Some(format!("node {node} {state}"))
     };
-    let nodes: SortedSet<i32> = group.replicas.keys().copied().chain(group.voters()).collect();
+    let nodes: BTreeSet<i32> = group.replicas.keys().copied().chain(group.voters()).collect();
     let causes = format::join(nodes.into_iter().filter_map(describe), ", ");
     if causes.is_empty() { "no election has succeeded yet".to_owned() } else { causes }
 }
 
 /// Returns one problem for all partitions that have the same cause and remedy.
 fn offline_partitions(survey: &Survey) -> Vec<Problem> {
-    let mut by_cause: SortedMap<_, Vec<TopicPartition>> = SortedMap::new();
+    let mut by_cause: BTreeMap<_, Vec<TopicPartition>> = BTreeMap::new();
     for (key, group) in survey.partitions.iter().filter(|(_, group)| survey.is_offline(group)) {
         let remedy = match survey.majority(group) {
             _ if survey.diagnosed.is_empty() => "start the nodes that are down",
@@ -111,7 +112,7 @@ fn offline_partitions(survey: &Survey) -> Vec<Problem> {
 
 /// Returns one problem for the corrupt replicas of each node, and one for those that have stopped for other reasons.
 fn faulty_replicas(survey: &Survey) -> Vec<Problem> {
-    let mut by_node: SortedMap<_, Vec<&ReplicaReport>> = SortedMap::new();
+    let mut by_node: BTreeMap<_, Vec<&ReplicaReport>> = BTreeMap::new();
     for (node, report) in survey.partitions.values().chain([&survey.quorum]).flat_map(Group::reports) {
         if report.is_corrupt || report.state == ReplicaReport::STOPPED {
             by_node.entry((node, report.is_corrupt)).or_default().push(report);

@@ -1,6 +1,7 @@
 //! The sizes of a node's replicas, its free disk space and its background tasks, from DescribeLogDirs.
 
-use chronik_sorted::SortedMap;
+use std::collections::BTreeMap;
+
 use chronik_wire::messages::describe_log_dirs::{
     DescribeLogDirsRequest, DescribeLogDirsResponse, WorkProgress,
 };
@@ -11,11 +12,11 @@ use crate::error::{Result, check_code};
 use crate::partitions::TopicPartition;
 
 /// The storage of several nodes, by node id.
-pub(crate) type Storages = SortedMap<i32, NodeStorage>;
+pub(crate) type Storages = BTreeMap<i32, NodeStorage>;
 
 #[derive(Debug, Default)]
 pub(crate) struct NodeStorage {
-    pub(crate) sizes: SortedMap<TopicPartition, i64>,
+    pub(crate) sizes: BTreeMap<TopicPartition, i64>,
     /// Only chronik nodes report their tasks.
     pub(crate) tasks: Vec<Task>,
     pub(crate) free_bytes: Option<i64>,
@@ -51,7 +52,7 @@ pub(crate) fn read_storage(client: &mut Client, node: i32) -> Result<NodeStorage
 
 pub(crate) fn to_storage(response: DescribeLogDirsResponse) -> Result<NodeStorage> {
     check_code(response.error_code, "reading sizes and progress", None)?;
-    let mut sizes = SortedMap::new();
+    let mut sizes = BTreeMap::new();
     for topic in response.results.iter().flat_map(|directory| &directory.topics) {
         for replica in topic.partitions.iter().filter(|replica| !replica.is_future_key) {
             sizes.insert(TopicPartition::new(&topic.name, replica.partition_index), replica.partition_size);

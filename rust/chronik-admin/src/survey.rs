@@ -2,9 +2,9 @@
 //!
 //! Metadata alone is not enough: it needs a controller, and can name a leader whose replica no longer votes.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::mem::take;
 
-use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::messages::describe_log_dirs::{DescribeLogDirsRequest, Finding, ReplicaReport};
 use chronik_wire::messages::metadata::MetadataResponse;
 
@@ -32,7 +32,7 @@ pub(crate) struct Group {
     /// Whether a replica of a former member awaits a new node.
     pub(crate) has_vacancy: bool,
     /// By node. A node that is down, or that does not run chronik 0.7 or later, has no report.
-    pub(crate) replicas: SortedMap<i32, Option<ReplicaReport>>,
+    pub(crate) replicas: BTreeMap<i32, Option<ReplicaReport>>,
 }
 
 impl Group {
@@ -76,15 +76,15 @@ pub(crate) struct Survey {
     pub(crate) metadata: MetadataResponse,
     /// False if no node can list the topics, which needs a controller.
     pub(crate) has_topics: bool,
-    pub(crate) nodes: SortedMap<i32, NodeState>,
+    pub(crate) nodes: BTreeMap<i32, NodeState>,
     pub(crate) storages: Storages,
     /// The nodes that have sent a diagnosis.
-    pub(crate) diagnosed: SortedSet<i32>,
+    pub(crate) diagnosed: BTreeSet<i32>,
     pub(crate) findings: Vec<Finding>,
     pub(crate) quorum: Group,
-    pub(crate) partitions: SortedMap<TopicPartition, Group>,
+    pub(crate) partitions: BTreeMap<TopicPartition, Group>,
     /// Why information is missing.
-    pub(crate) notes: SortedSet<String>,
+    pub(crate) notes: BTreeSet<String>,
 }
 
 impl Survey {
@@ -105,7 +105,7 @@ impl Survey {
                     .insert(key, Group { has_leader: row.leader_id >= 0, has_vacancy: false, replicas });
             }
         }
-        let reachable: SortedSet<i32> = client.nodes.keys().copied().chain(client.members()).collect();
+        let reachable: BTreeSet<i32> = client.nodes.keys().copied().chain(client.members()).collect();
         for node in &reachable - &survey.diagnosed {
             let mut state = NodeState::Up;
             match survey.query(client, Some(node)) {
@@ -184,7 +184,7 @@ impl Survey {
     }
 
     /// Returns the running nodes that have a finding of this kind.
-    pub(crate) fn nodes_with(&self, kind: &str) -> SortedSet<i32> {
+    pub(crate) fn nodes_with(&self, kind: &str) -> BTreeSet<i32> {
         let found = self.findings.iter().filter(|finding| finding.kind == kind);
         found.map(|finding| finding.node).filter(|node| !self.is_down(*node)).collect()
     }

@@ -1,9 +1,9 @@
 //! How the commands reach a cluster, and the encoding of their requests.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
-use chronik_sorted::SortedMap;
 use chronik_wire::api::{ApiKey, Request};
 use chronik_wire::codec::{DecodeError, Message, Reader, Writer};
 use chronik_wire::messages::metadata::MetadataResponseBroker;
@@ -44,12 +44,12 @@ pub trait Transport {
 pub struct EncodedRequest {
     pub api: ApiKey,
     /// The part of the frame that follows the client id, by version.
-    pub bodies: SortedMap<i16, Bytes>,
+    pub bodies: BTreeMap<i16, Bytes>,
 }
 
 impl EncodedRequest {
     pub(crate) fn new<R: Request>(request: &R) -> Result<EncodedRequest> {
-        let mut bodies = SortedMap::new();
+        let mut bodies = BTreeMap::new();
         for version in R::KEY.versions() {
             let mut writer = Writer::new();
             if R::KEY.request_header_version(version) >= 2 {

@@ -3,6 +3,7 @@
 //! machine.
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::future::Future;
 use std::pin::Pin;
 use std::rc::Rc;
@@ -14,7 +15,6 @@ use crate::{LevelReport, LogicalTime, NodeCondition, NodeMessage};
 use chronik_log::StoredLevels;
 use chronik_metadata::Endpoint;
 use chronik_security::{SecretRandom, SecurityProtocol};
-use chronik_sorted::SortedMap;
 use chronik_wire::level::{Level, LevelSupport};
 use chronik_wire::types::DirectoryId;
 use chronik_wire::types::NodeId;
@@ -34,10 +34,10 @@ pub struct SteppedTime {
     /// The number of `yield_cpu` calls so far.
     pub cpu_yields: Cell<u64>,
     /// By how much the wall clock of each node is wrong.
-    pub wall_offsets_ms: RefCell<SortedMap<NodeId, i64>>,
+    pub wall_offsets_ms: RefCell<BTreeMap<NodeId, i64>>,
     now_ms: Cell<u64>,
     /// The waker of each pending [`Sleep`], by its deadline and its number.
-    sleepers: RefCell<SortedMap<(u64, u64), Waker>>,
+    sleepers: RefCell<BTreeMap<(u64, u64), Waker>>,
     sleep_count: Cell<u64>,
     random: Cell<u64>,
     new_tasks: RefCell<Vec<(NodeId, LocalFuture<()>)>>,
@@ -195,7 +195,7 @@ pub fn broker_config(node: NodeId, voters: &[NodeId], incarnation: u64, gate_cap
         designated: voters.first().copied().unwrap_or(node),
         advertised: endpoint(FIRST_PORT + node.0 as u16),
         protocol: SecurityProtocol::Plaintext,
-        listeners: SortedMap::new(),
+        listeners: BTreeMap::new(),
         pinned: Some(endpoint(2 * FIRST_PORT + node.0 as u16)),
         peer: None,
         contacts: Vec::new(),
@@ -204,7 +204,7 @@ pub fn broker_config(node: NodeId, voters: &[NodeId], incarnation: u64, gate_cap
         max_level: Level::LATEST,
         rack: Some(format!("rack-{node}")),
         cluster_id_proposal: "AAAAAAAAAAAAAAAAAAAAAA".to_owned(),
-        broker_config: SortedMap::new(),
+        broker_config: BTreeMap::new(),
         fetch_from_followers: true,
         gate_cap_ms,
         peer_timeout_ms: 300,

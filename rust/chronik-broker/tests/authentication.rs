@@ -1,12 +1,12 @@
 //! Tests of SASL authentication. Only ApiVersions and the SASL APIs are served before it, a failure is
 //! delayed and closes the connection, and credentials are valid at every node.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use chronik_broker::security::{KeySet, Mechanism, SaslSettings, Secret, TokenIssuer};
 use chronik_broker::{CloseReason, Connection};
-use chronik_sorted::SortedMap;
 use chronik_wire::api::ApiKey;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::header::decode_response;
@@ -20,9 +20,9 @@ const NODE: NodeId = NodeId(1);
 pub(crate) fn sasl_settings() -> SaslSettings {
     SaslSettings {
         mechanisms: vec![Mechanism::Plain, Mechanism::ScramSha256],
-        plain_users: SortedMap::from([("alice".to_owned(), Secret::new("tiger"))]),
+        plain_users: BTreeMap::from([("alice".to_owned(), Secret::new("tiger"))]),
         token_rules: None,
-        reauthentication_ms: SortedMap::new(),
+        reauthentication_ms: BTreeMap::new(),
         failure_delay_ms: 100,
     }
 }

@@ -1,9 +1,10 @@
 //! Tests of ACL enforcement. Every API is denied if any one of its required permissions is missing, and
 //! served with all of them.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use chronik_broker::security::{CLUSTER_NAME, Operation, ResourceType};
 use chronik_broker::{CloseReason, Connection, required_permissions};
-use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::api::{ApiKey, Request};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::*;
@@ -26,7 +27,7 @@ type Permission = (Operation, ResourceType);
 pub(crate) fn cluster_with_authorizer(config: &[(&str, &str)]) -> TestCluster {
     let authorizer = ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer");
     let config = [&authorizer, &("super.users", "User:ANONYMOUS")].into_iter().chain(config);
-    let config: SortedMap<_, _> =
+    let config: BTreeMap<_, _> =
         config.map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
     let mut cluster = TestCluster::start(3, &Options { config, ..Options::default() });
     cluster.create_topic("orders", 1, &[]);
@@ -127,7 +128,7 @@ fn key_of<R: Request>(_: &R) -> ApiKey {
 fn every_api_requires_exactly_the_permissions_in_the_table() {
     let mut cluster = cluster_with_authorizer(&[("delegation.token.secret.key", "tiger")]);
     let topic_id = cluster.partition_key("orders", 0).topic;
-    let mut enforced = SortedSet::new();
+    let mut enforced = BTreeSet::new();
     macro_rules! act {
         ($request:expr) => {{
             let request = $request;

@@ -1,7 +1,7 @@
 //! Tests that DescribeConfigs reports each key with its value, source and type, and that dynamic broker
 //! configuration reaches the replicas.
 
-use chronik_sorted::SortedMap;
+use std::collections::BTreeMap;
 
 use crate::harness::{Options, TestCluster};
 use chronik_metadata::{Action, AlterConfigs, ConfigChange, ConfigResource, ConfigUpdate, ReplyBody};
@@ -44,7 +44,7 @@ fn find_config_entry<'a>(result: &'a DescribeConfigsResult, name: &str) -> &'a D
 }
 
 fn cluster_with_static_configs() -> TestCluster {
-    let config = SortedMap::from([
+    let config = BTreeMap::from([
         ("log.retention.hours".to_owned(), "2".to_owned()),
         ("ssl.key.password".to_owned(), "secret".to_owned()),
         ("super.users".to_owned(), "User:admin".to_owned()),

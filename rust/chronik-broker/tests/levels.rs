@@ -2,6 +2,7 @@
 //! conditions for raising it, the upgrade of old directories, and the handling of records that a node cannot decode.
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -11,7 +12,6 @@ use chronik_log::{Disk, StoredLevels, UnsyncedPolicy, read_levels};
 use chronik_metadata::config_catalogue::broker_key;
 use chronik_metadata::{Action, Command, CommandId, MetaImage};
 use chronik_replica::{Acks, Index};
-use chronik_sorted::SortedSet;
 use chronik_wire::batch::BatchBuilder;
 use chronik_wire::level::Level;
 use chronik_wire::messages::FindCoordinatorRequest;
@@ -46,7 +46,7 @@ fn append_raw_record(cluster: &mut TestCluster, partition: PartitionKey, key: Op
 }
 
 fn options_with_old_nodes(nodes: &[NodeId]) -> Options {
-    Options { old_nodes: SortedSet::from_iter(nodes.iter().copied()), ..Options::default() }
+    Options { old_nodes: BTreeSet::from_iter(nodes.iter().copied()), ..Options::default() }
 }
 
 #[test]
@@ -278,7 +278,7 @@ fn an_upgrade_that_is_interrupted_after_any_change_is_completed_by_the_next_star
     disk.sync_dir("node").unwrap();
     let old = disk.capture_image();
     for unsynced in [UnsyncedPolicy::Keep, UnsyncedPolicy::Drop] {
-        let mut interrupted_steps = SortedSet::new();
+        let mut interrupted_steps = BTreeSet::new();
         for changes in 0.. {
             disk.restore_image(&old);
             disk.cut_power_after(changes);

@@ -1,7 +1,7 @@
 //! Tests of a log's lifecycle as clients see it: reads during compaction, retention, timestamp lookups and
 //! cold reads.
 
-use chronik_sorted::SortedMap;
+use std::collections::BTreeMap;
 
 use crate::harness::client::{fetch_request, single_record};
 use crate::harness::{Options, TestCluster};
@@ -17,7 +17,7 @@ const HOUR_MS: i64 = 3_600_000;
 const COMPACTED: [(&str, &str); 2] = [("cleanup.policy", "compact"), ("internal.segment.bytes", "2000")];
 const FETCH_VERSION: i16 = 12;
 
-type KeyValueTable = SortedMap<String, Option<String>>;
+type KeyValueTable = BTreeMap<String, Option<String>>;
 
 fn keyed_record(key: &str, value: Option<&str>) -> BatchBuilder {
     BatchBuilder::new().record(NOW_MS, Some(key.as_bytes()), value.map(str::as_bytes))
@@ -97,7 +97,7 @@ fn readers_at_leader_and_followers_see_every_key_while_the_log_is_compacted() {
     let nodes: Vec<NodeId> = cluster.nodes.keys().copied().collect();
     let (_, fetches_before) = consume_into_table(&mut cluster, nodes[1]);
     run_retention(&mut cluster, NOW_MS + HOUR_MS);
-    let mut tasks: SortedMap<NodeId, LogTask> = SortedMap::new();
+    let mut tasks: BTreeMap<NodeId, LogTask> = BTreeMap::new();
     for node in &nodes {
         let task = cluster.node(*node).host.borrow_mut().take_log_task(LogTaskKind::Long);
         tasks.insert(*node, task.expect("every node has a compaction task"));

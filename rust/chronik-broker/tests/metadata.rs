@@ -1,6 +1,6 @@
 //! Tests of Metadata, DescribeCluster and DescribeTopicPartitions.
 
-use chronik_sorted::{SortedMap, SortedSet};
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::harness::{Options, TestCluster};
 use chronik_broker::CloseReason;
@@ -50,7 +50,7 @@ fn single_topic(response: MetadataResponse) -> MetadataResponseTopic {
 }
 
 fn options_without_auto_create() -> Options {
-    let config = SortedMap::from([("auto.create.topics.enable".to_owned(), "false".to_owned())]);
+    let config = BTreeMap::from([("auto.create.topics.enable".to_owned(), "false".to_owned())]);
     Options { config, ..Options::default() }
 }
 
@@ -75,7 +75,7 @@ fn every_node_returns_the_same_metadata_in_every_version() {
     let mut cluster = TestCluster::start(3, &Options::default());
     cluster.create_topic("t", 3, &[]);
     for version in 0..=13 {
-        let mut distinct_responses = SortedSet::new();
+        let mut distinct_responses = BTreeSet::new();
         for node in 1..=3 {
             let response = cluster.call(NodeId(node), version, &topics_request(&["t"], false));
             assert_eq!(broker_ids(&response), [1, 2, 3], "v{version}");
@@ -107,7 +107,7 @@ fn leaders_of_one_topic_are_spread() {
     let mut cluster = TestCluster::start(3, &Options::default());
     cluster.create_topic("t", 3, &[]);
     let topic = single_topic(cluster.call(NodeId(2), VERSION, &topics_request(&["t"], false)));
-    let leaders: SortedSet<_> = topic.partitions.iter().map(|partition| partition.leader_id).collect();
+    let leaders: BTreeSet<_> = topic.partitions.iter().map(|partition| partition.leader_id).collect();
     assert_eq!(leaders.len(), 3);
 }
 

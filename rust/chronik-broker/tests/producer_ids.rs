@@ -1,8 +1,7 @@
 //! Tests of InitProducerId and FindCoordinator.
 
+use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
-
-use chronik_sorted::SortedSet;
 
 use crate::harness::{Options, TestCluster};
 use chronik_wire::error_code::ErrorCode;
@@ -17,7 +16,7 @@ fn producer_ids_are_unique_across_nodes_and_allocated_in_blocks() {
         cluster.nodes.values().map(|node| node.counters.controller_calls.load(Ordering::Relaxed)).sum()
     };
     let before = calls(&cluster);
-    let mut seen = SortedSet::new();
+    let mut seen = BTreeSet::new();
     for round in 0..1_200 {
         let node = NodeId(1 + round % 3);
         let version = (round % 6) as i16;
@@ -36,7 +35,7 @@ fn concurrent_requests_share_the_allocation_of_each_id_block() {
         .map(|_| cluster.start_request(node, false, 4, &InitProducerIdRequest::default()))
         .collect();
     let responses = cluster.run_all(pending).into_iter();
-    let ids: SortedSet<i64> =
+    let ids: BTreeSet<i64> =
         responses.map(|response| response.expect("open").expect("a response").producer_id).collect();
     assert_eq!(ids.len(), 1_500);
     assert_eq!(cluster.node(node).broker.node().image().next_producer_id, 2_000, "two blocks for 1,500 ids");

@@ -4,10 +4,9 @@
 mod dead_letters;
 mod pinned;
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
 use std::task::Poll;
-
-use chronik_sorted::{SortedMap, SortedSet};
 
 use crate::harness::client::{PRODUCE_VERSION, produce_request, single_record};
 use crate::harness::{Options, TestCluster, new_connection};
@@ -552,7 +551,7 @@ fn only_unaccepted_records_are_redelivered_after_leader_failover() {
     );
     let leader = cluster.await_share_leader();
     cluster.kill(leader);
-    let mut seen = SortedMap::new();
+    let mut seen = BTreeMap::new();
     for _ in 0..100 {
         two.reconnect();
         let at = cluster.await_share_leader();
@@ -564,7 +563,7 @@ fn only_unaccepted_records_are_redelivered_after_leader_failover() {
     }
     // Acquisitions are not persisted, so offset 1 has a delivery count of 1 again. The release of offset 3
     // was persisted.
-    assert_eq!(seen, SortedMap::from([(1, 1), (3, 2)]));
+    assert_eq!(seen, BTreeMap::from([(1, 1), (3, 2)]));
 }
 
 #[test]
@@ -614,7 +613,7 @@ fn acknowledgement_fails_without_a_coordinator_and_the_record_is_redelivered() {
     cluster.advance_ms(2_000);
     // The record must be redelivered, whichever node leads the partition now.
     let mut two = Member::new("two");
-    let mut seen = SortedSet::new();
+    let mut seen = BTreeSet::new();
     for _ in 0..200 {
         let at = cluster.await_share_leader();
         if at == leader {
@@ -627,7 +626,7 @@ fn acknowledgement_fails_without_a_coordinator_and_the_record_is_redelivered() {
             break;
         }
     }
-    assert_eq!(seen, SortedSet::from([0]));
+    assert_eq!(seen, BTreeSet::from([0]));
 }
 
 impl TestCluster {

@@ -1,10 +1,10 @@
 //! Tests of CreateTopics and DeleteTopics, in particular of what a client can rely on once it has the
 //! response.
 
+use std::collections::BTreeMap;
 use std::pin::pin;
 
 use chronik_broker::limits::REPLICA_CHANGES_PER_TURN;
-use chronik_sorted::SortedMap;
 
 use crate::harness::{Options, TestCluster};
 use chronik_wire::api::Request;
@@ -190,7 +190,7 @@ fn a_request_that_only_validates_changes_nothing() {
 
 #[test]
 fn defaults_come_from_the_brokers_configuration() {
-    let config = SortedMap::from([
+    let config = BTreeMap::from([
         ("num.partitions".to_owned(), "5".to_owned()),
         ("default.replication.factor".to_owned(), "2".to_owned()),
     ]);
@@ -318,7 +318,7 @@ fn topic_names_that_collide_in_metrics_are_rejected() {
 
 #[test]
 fn deletion_can_be_switched_off() {
-    let config = SortedMap::from([("delete.topic.enable".to_owned(), "false".to_owned())]);
+    let config = BTreeMap::from([("delete.topic.enable".to_owned(), "false".to_owned())]);
     let mut cluster = TestCluster::start(1, &Options { config, ..Options::default() });
     create_topic(&mut cluster, 1, creatable_topic("t"));
     assert_eq!(delete_topics(&mut cluster, 1, &["t"])[0].error_code, ErrorCode::TOPIC_DELETION_DISABLED);

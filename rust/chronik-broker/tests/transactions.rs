@@ -4,9 +4,8 @@
 //!
 //! Also covers the validation of transactional batches and markers, and DescribeProducers.
 
+use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
-
-use chronik_sorted::SortedSet;
 
 use crate::harness::client::{
     FETCH_VERSION, PRODUCE_VERSION, fetch_request, produce_request, record_values, single_record,
@@ -87,7 +86,7 @@ fn committed_values(data: &PartitionData) -> Vec<String> {
     let mut aborted = data.aborted_transactions.clone().expect("a list, possibly empty");
     aborted.sort_by_key(|transaction| transaction.first_offset);
     let mut aborted = aborted.into_iter().peekable();
-    let mut ignored = SortedSet::new();
+    let mut ignored = BTreeSet::new();
     let mut seen = Vec::new();
     for batch in split_batches(data.records.to_bytes()) {
         let batch = batch.expect("whole batches");

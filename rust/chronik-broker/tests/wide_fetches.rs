@@ -1,9 +1,10 @@
 //! Tests of fetches with many partitions, most of them idle: their cost follows what has changed, and they miss no
 //! change. Each test runs with a fetch session and, as librdkafka fetches, without one.
 
+use std::collections::BTreeMap;
+
 use chronik_broker::Connection;
 use chronik_broker::limits::GATE_STRAGGLER_MS_MAX;
-use chronik_sorted::SortedMap;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::DeleteTopicsRequest;
 use chronik_wire::messages::fetch::{FetchPartition, FetchRequest, FetchResponse, PartitionData};
@@ -35,13 +36,13 @@ impl Consumer {
     }
 
     /// Fetches once, and returns the partitions with records or an error.
-    fn poll(&mut self, cluster: &mut TestCluster) -> SortedMap<i32, PartitionData> {
+    fn poll(&mut self, cluster: &mut TestCluster) -> BTreeMap<i32, PartitionData> {
         let pending = cluster.start_request_on(&self.connection, READER, FETCH_VERSION, &self.request);
         let response = cluster.run(pending).expect("stays open").expect("responds");
         self.on_response(response)
     }
 
-    fn on_response(&mut self, response: FetchResponse) -> SortedMap<i32, PartitionData> {
+    fn on_response(&mut self, response: FetchResponse) -> BTreeMap<i32, PartitionData> {
         assert_eq!(response.error_code, ErrorCode::NONE);
         let results: Vec<_> = response.responses.into_iter().flat_map(|topic| topic.partitions).collect();
         let requested = &mut self.request.topics[0].partitions;
@@ -78,11 +79,11 @@ fn with_idle_consumers(consistency: &str, test: impl Fn(&mut TestCluster, &mut C
         cluster.create_topic("t", WIDTH, &[("chronik.read.consistency", consistency)]);
         let mut consumer = Consumer::new(has_session);
         while cluster.nodes.values().any(|node| awake_replicas(&node.host.borrow()) > 0) {
-            assert_eq!(consumer.poll(&mut cluster), SortedMap::new());
+            assert_eq!(consumer.poll(&mut cluster), BTreeMap::new());
             cluster.advance_ms(100);
             assert!(cluster.now_ms() < 10_000, "the groups do not hibernate while they are polled");
         }
-        assert_eq!(consumer.poll(&mut cluster), SortedMap::new());
+        assert_eq!(consumer.poll(&mut cluster), BTreeMap::new());
         test(&mut cluster, &mut consumer);
     }
 }
@@ -147,7 +148,7 @@ fn an_idle_poll_takes_one_exchange_per_peer_and_visits_no_replica() {
             };
             let (served_before, visited_before) = (served(cluster), visited(cluster));
             cluster.replica_traffic = (0, 0);
-            assert_eq!(consumer.poll(cluster), SortedMap::new());
+            assert_eq!(consumer.poll(cluster), BTreeMap::new());
             assert_eq!(cluster.replica_traffic.0, messages, "{consistency}");
             assert!(cluster.replica_traffic.1 <= 50 * messages, "{:?}", cluster.replica_traffic);
             assert_eq!(served(cluster) - served_before, WIDTH as u64);

@@ -1,9 +1,9 @@
 //! Collects the topics whose state a coordinator must remove.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use chronik_metadata::MetaImage;
-use chronik_sorted::SortedSet;
 use chronik_wire::types::TopicId;
 
 use crate::limits;
@@ -12,8 +12,8 @@ use crate::limits;
 /// because the node's metadata may be older than a client's.
 #[derive(Debug, Default)]
 pub(crate) struct DeletedTopics {
-    pub(crate) ids: SortedSet<TopicId>,
-    pub(crate) names: SortedSet<Arc<str>>,
+    pub(crate) ids: BTreeSet<TopicId>,
+    pub(crate) names: BTreeSet<Arc<str>>,
     /// When their cleanup is due, on the broker clock.
     pub(crate) due_ms: Option<i64>,
 }

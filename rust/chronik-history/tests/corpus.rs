@@ -2,10 +2,10 @@
 //! `# expected:` line, no good history may have an anomaly, and every rule needs a bad history that violates
 //! only that rule.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use chronik_history::{History, Rule, check};
-use chronik_sorted::SortedSet;
 
 /// The minimum numbers of histories in `corpus/bad` and `corpus/good`.
 const BAD_HISTORIES_MIN: usize = 40;
@@ -29,7 +29,7 @@ fn read_history(file: &Path) -> (String, History) {
 }
 
 /// Returns the rules that the `# expected:` line of a bad history lists.
-fn expected_rules(file: &Path, text: &str) -> SortedSet<Rule> {
+fn expected_rules(file: &Path, text: &str) -> BTreeSet<Rule> {
     let line = text.lines().find_map(|line| line.strip_prefix("# expected: "));
     let names = line.unwrap_or_else(|| panic!("{}: no `# expected:` line", file.display()));
     names
@@ -46,7 +46,7 @@ fn test_every_bad_history_violates_exactly_its_expected_rules() {
     for file in corpus_files("bad") {
         let (text, history) = read_history(&file);
         let report = check(&history);
-        let found: SortedSet<Rule> = report.counts.iter().map(|(rule, _)| *rule).collect();
+        let found: BTreeSet<Rule> = report.counts.iter().map(|(rule, _)| *rule).collect();
         let expected = expected_rules(&file, &text);
         if found != expected {
             failures.push(format!("{}: expected {expected:?}, found {found:?}\n{report}", file.display()));
@@ -74,7 +74,7 @@ fn test_good_histories_have_no_anomalies() {
 #[test]
 fn test_every_rule_has_a_history_that_violates_only_that_rule() {
     let files = corpus_files("bad");
-    let covered: SortedSet<Rule> = files
+    let covered: BTreeSet<Rule> = files
         .iter()
         .map(|file| expected_rules(file, &read_history(file).0))
         .filter(|rules| rules.len() == 1)

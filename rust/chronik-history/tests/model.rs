@@ -202,7 +202,7 @@ fn inject_diverging_dump(history: &mut History, seed: u64) -> Option<&'static [R
 }
 
 fn inject_rejected_but_stored_send(history: &mut History, seed: u64) -> Option<&'static [Rule]> {
-    let read: chronik_sorted::SortedSet<String> = history
+    let read: std::collections::BTreeSet<String> = history
         .events
         .iter()
         .filter_map(fetch_result)

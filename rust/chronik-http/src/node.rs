@@ -1,10 +1,10 @@
 //! The interface through which the I/O layer gives this crate access to the nodes in this process.
 
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
 use chronik_broker::{Broker, Histogram, LocalFuture, NodeState};
-use chronik_sorted::SortedMap;
 use tokio::sync::oneshot;
 
 use crate::limits;
@@ -23,13 +23,13 @@ pub trait LocalNode {
     /// Returns the state that the node's shards share.
     fn state(&self) -> &Arc<NodeState>;
     /// Returns the node's counters by name.
-    fn stats(&self) -> SortedMap<String, u64>;
+    fn stats(&self) -> BTreeMap<String, u64>;
     /// Returns the histogram of the node's disk sync durations.
     fn disk_sync_histogram(&self) -> &Histogram;
     /// Returns the earliest certificate expiry time, in seconds since the Unix epoch, for each listener and
     /// kind of store.
-    fn certificate_expiries(&self) -> SortedMap<(String, &'static str), u64> {
-        SortedMap::new()
+    fn certificate_expiries(&self) -> BTreeMap<(String, &'static str), u64> {
+        BTreeMap::new()
     }
 
     /// Returns the longest recent turn of each shard, in seconds of CPU time.

@@ -1,7 +1,8 @@
 //! Looks up the leaders and ISRs of partitions, and the offsets and sizes of their replicas.
 
+use std::collections::BTreeMap;
+
 use chronik_metadata::{Assignment, Topic};
-use chronik_sorted::SortedMap;
 use chronik_wire::messages::describe_log_dirs::{DescribableLogDirTopic, DescribeLogDirsPartition};
 use chronik_wire::types::{NodeId, PartitionIndex, PartitionKey};
 
@@ -62,10 +63,10 @@ pub(crate) type ReplicaKey = (NodeId, PartitionKey);
 pub(crate) async fn describe_replicas(
     context: &RequestContext<'_>,
     mut keys: Vec<ReplicaKey>,
-) -> SortedMap<ReplicaKey, DescribeLogDirsPartition> {
+) -> BTreeMap<ReplicaKey, DescribeLogDirsPartition> {
     keys.sort_unstable();
     keys.dedup();
-    let mut found = SortedMap::new();
+    let mut found = BTreeMap::new();
     for node_keys in keys.chunk_by(|left, right| left.0 == right.0) {
         let node = node_keys[0].0;
         let topics =

@@ -5,13 +5,13 @@
 //! recovery, truncation or salvage would leave, without changing the real files. Index files are left out, because
 //! recovery would skip the bytes that they describe.
 
+use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
-use chronik_sorted::SortedMap;
 use parking_lot::Mutex;
 
 use crate::compaction::{MANIFEST_FILE, Manifest, parse_segment_id};
@@ -36,7 +36,7 @@ pub fn is_log_file_name(name: &str) -> bool {
 #[derive(Debug)]
 pub struct FrozenLog {
     pub(crate) dir: String,
-    files: Mutex<SortedMap<String, Arc<dyn DiskFile>>>,
+    files: Mutex<BTreeMap<String, Arc<dyn DiskFile>>>,
     bytes_read: Arc<AtomicU64>,
 }
 

@@ -17,10 +17,10 @@
 //! rejects the disk. The levels directly follow that magic number and have their own CRC. Later releases must
 //! keep this header, so that this release can report an unsupported level instead of corruption.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::{BufMut, Bytes, BytesMut};
-use chronik_sorted::SortedMap;
 use chronik_wire::codec::{DecodeError, Reader};
 use chronik_wire::coded::coded_struct;
 use chronik_wire::crc::{crc32c, crc32c_append};
@@ -32,7 +32,7 @@ use crate::error::LogError;
 use crate::limits::IDENTITY_MEMBERS_MAX;
 
 /// The directory id of each node that the cluster was bootstrapped with.
-pub type InitialMembers = SortedMap<NodeId, DirectoryId>;
+pub type InitialMembers = BTreeMap<NodeId, DirectoryId>;
 
 const DIR: &str = "node";
 const FILE: &str = "identity";

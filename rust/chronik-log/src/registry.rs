@@ -12,10 +12,10 @@
 //! 0 operation · 4 topic id · 20 partition · 24 generation · 28 crc of 0..28           (big endian)
 //! ```
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use chronik_sorted::SortedSet;
 use chronik_wire::crc::crc32c;
 use chronik_wire::types::{PartitionIndex, PartitionKey, TopicId};
 use parking_lot::Mutex;
@@ -42,7 +42,7 @@ const REMOVED: u32 = 2;
 pub struct ReplicaRegistry {
     disk: Arc<dyn Disk>,
     /// Never locked during I/O, because shards read it.
-    replicas: Mutex<SortedSet<ReplicaId>>,
+    replicas: Mutex<BTreeSet<ReplicaId>>,
     /// The number of records in the file, or `None` if the file must be rewritten. Locked while the file is
     /// written.
     records: Mutex<Option<usize>>,
@@ -50,7 +50,7 @@ pub struct ReplicaRegistry {
 
 impl ReplicaRegistry {
     /// Creates a registry of `replicas` in memory. It is written when it is [stored](Self::store) or changed.
-    pub fn new(disk: Arc<dyn Disk>, replicas: SortedSet<ReplicaId>) -> ReplicaRegistry {
+    pub fn new(disk: Arc<dyn Disk>, replicas: BTreeSet<ReplicaId>) -> ReplicaRegistry {
         ReplicaRegistry { disk, replicas: Mutex::new(replicas), records: Mutex::new(None) }
     }
 
@@ -71,7 +71,7 @@ impl ReplicaRegistry {
     ///
     /// # Errors
     /// Those of [`open`](Self::open).
-    pub fn read(disk: &dyn Disk) -> Result<SortedSet<ReplicaId>, LogError> {
+    pub fn read(disk: &dyn Disk) -> Result<BTreeSet<ReplicaId>, LogError> {
         let corrupt =
             |position: usize, reason| LogError::corrupt(format!("{DIR}/{FILE}"), position as u64, reason);
         let file = disk.open(DIR, FILE)?;
@@ -79,7 +79,7 @@ impl ReplicaRegistry {
         let length = length.ok_or_else(|| corrupt(REGISTRY_BYTES_MAX, "the file is too large"))?;
         let bytes = file.read_at(0, length, length)?;
         let body = bytes.strip_prefix(HEADER).ok_or_else(|| corrupt(0, "the header is invalid"))?;
-        let mut replicas = SortedSet::new();
+        let mut replicas = BTreeSet::new();
         for (number, record) in body.as_chunks::<RECORD_BYTES>().0.iter().enumerate() {
             match decode(record) {
                 Some((ADDED, replica)) => drop(replicas.insert(replica)),
@@ -97,7 +97,7 @@ impl ReplicaRegistry {
     }
 
     /// Returns all registered replicas.
-    pub fn replicas(&self) -> SortedSet<ReplicaId> {
+    pub fn replicas(&self) -> BTreeSet<ReplicaId> {
         self.replicas.lock().clone()
     }
 
@@ -148,7 +148,7 @@ impl ReplicaRegistry {
         if changed.is_empty() {
             return Ok(());
         }
-        let apply = |replicas: &mut SortedSet<ReplicaId>| {
+        let apply = |replicas: &mut BTreeSet<ReplicaId>| {
             for replica in &changed {
                 if operation == ADDED {
                     replicas.insert(*replica)
@@ -187,7 +187,7 @@ impl ReplicaRegistry {
     }
 
     /// Replaces the file atomically, and returns the number of its records.
-    fn rewrite(&self, replicas: &SortedSet<ReplicaId>) -> Result<usize, DiskError> {
+    fn rewrite(&self, replicas: &BTreeSet<ReplicaId>) -> Result<usize, DiskError> {
         self.disk.create_dir(DIR)?;
         let file = self.disk.create_or_replace(DIR, TEMPORARY_FILE)?;
         file.append(&[Bytes::from_static(HEADER), encode(ADDED, replicas)])?;
@@ -230,17 +230,17 @@ mod tests {
         partitions.map(|partition| (id(partition), format!("t-{partition}"))).collect()
     }
 
-    fn ids(partitions: std::ops::Range<i32>) -> SortedSet<ReplicaId> {
+    fn ids(partitions: std::ops::Range<i32>) -> BTreeSet<ReplicaId> {
         replicas_with_dirs(partitions).into_iter().map(|(replica, _)| replica).collect()
     }
 
     fn create_registry(disk: &MemDisk) -> ReplicaRegistry {
-        let registry = ReplicaRegistry::new(Arc::new(disk.clone()), SortedSet::new());
+        let registry = ReplicaRegistry::new(Arc::new(disk.clone()), BTreeSet::new());
         registry.store().unwrap();
         registry
     }
 
-    fn read_registered(disk: &MemDisk) -> Result<SortedSet<ReplicaId>, LogError> {
+    fn read_registered(disk: &MemDisk) -> Result<BTreeSet<ReplicaId>, LogError> {
         ReplicaRegistry::open(Arc::new(disk.clone())).map(|registry| registry.replicas())
     }
 

@@ -1,6 +1,7 @@
 //! Tests with files that a backup hard-links or reads, and with files that are deleted while the log is open.
 #![cfg(unix)]
 
+use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs::{self, File};
 use std::path::Path;
@@ -10,7 +11,6 @@ use std::time::{Duration, Instant};
 use chronik_log::{
     Disk, Entry, EntryKind, FileDisk, HardState, Index, LogConfig, LogError, Offset, PartitionLog, Term,
 };
-use chronik_sorted::SortedMap;
 
 /// Large enough for a file to be removed in the background, in steps.
 const LARGE_BYTES: u64 = 17 << 20;
@@ -39,7 +39,7 @@ fn next_indexes_until_timeout() -> impl Iterator<Item = u64> {
     (6..).take_while(move |_| started.elapsed() < Duration::from_secs(120))
 }
 
-fn read_all_files(dir: &Path) -> SortedMap<OsString, Vec<u8>> {
+fn read_all_files(dir: &Path) -> BTreeMap<OsString, Vec<u8>> {
     let files = fs::read_dir(dir).unwrap().map(Result::unwrap);
     files.map(|file| (file.file_name(), fs::read(file.path()).unwrap())).collect()
 }

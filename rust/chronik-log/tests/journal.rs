@@ -1,11 +1,11 @@
 //! Tests of the journal: shared syncs, power cuts, disk faults and corruption.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use chronik_log::journal::{Journal, JournalConfig, JournaledDisk, ReplayMode, is_replay_needed, replay};
 use chronik_log::limits::{JOURNAL_APPEND_BYTES_MAX, JOURNAL_WRITEBACK_BYTES};
 use chronik_log::*;
-use chronik_sorted::SortedMap;
 use chronik_wire::types::{DirectoryId, NodeId};
 
 const LOGS: [&str; 3] = ["t-1", "t-10", "t-2"];
@@ -24,9 +24,9 @@ fn entries_of(log: &PartitionLog) -> Vec<Entry> {
 struct Node {
     disk: Arc<dyn Disk>,
     journal: Arc<Journal>,
-    logs: SortedMap<&'static str, PartitionLog>,
-    durable: SortedMap<&'static str, Vec<Entry>>,
-    votes: SortedMap<&'static str, (Term, u64)>,
+    logs: BTreeMap<&'static str, PartitionLog>,
+    durable: BTreeMap<&'static str, Vec<Entry>>,
+    votes: BTreeMap<&'static str, (Term, u64)>,
     term: u64,
 }
 
@@ -37,7 +37,7 @@ impl Node {
         let (journal, disk): (_, Arc<dyn Disk>) = (disk.shared_journal(), Arc::new(disk));
         let logs = LOGS.map(|dir| (dir, open_log(Arc::clone(&disk), dir).unwrap())).into();
         let mut node =
-            Node { disk, journal, logs, durable: SortedMap::new(), votes: SortedMap::new(), term: 1 };
+            Node { disk, journal, logs, durable: BTreeMap::new(), votes: BTreeMap::new(), term: 1 };
         // The first round creates the segments, and the second one makes a journal worthwhile.
         node.write_rounds(2).unwrap();
         node
@@ -431,11 +431,11 @@ fn concurrent_commits_checkpoints_and_revocations_survive_a_power_cut() {
         let files = MemDisk::new();
         let Node { disk, journal, logs, .. } = Node::with_journal(&files, 2 * SMALL_RING);
         let shard = |log| Node {
-            votes: SortedMap::new(),
+            votes: BTreeMap::new(),
             disk: Arc::clone(&disk),
             journal: Arc::clone(&journal),
             logs: [log].into(),
-            durable: SortedMap::new(),
+            durable: BTreeMap::new(),
             term: 1,
         };
         let mut shards: Vec<Node> = logs.into_iter().map(shard).collect();

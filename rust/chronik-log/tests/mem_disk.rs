@@ -122,7 +122,7 @@ fn scheduled_power_cut_fails_all_later_operations() {
 
 #[test]
 fn unsynced_rename_is_atomic_and_ordered_across_a_crash() {
-    let mut outcomes = chronik_sorted::SortedSet::new();
+    let mut outcomes = std::collections::BTreeSet::new();
     for seed in 0..50 {
         let disk = disk_with(&[("a", "old"), ("a", "new")]);
         disk.create("a", "first").unwrap();
@@ -139,7 +139,7 @@ fn a_random_bit_flips_among_synced_bytes_and_flips_back() {
     let disk = disk_with(&[("a", "1.log"), ("a", "state"), ("b", "2.log")]);
     disk.open("a", "1.log").unwrap().append(&[Bytes::from(vec![0; 5000])]).unwrap();
     let segments = FileScope::everywhere().with_suffix(".log");
-    let mut files = chronik_sorted::SortedSet::new();
+    let mut files = std::collections::BTreeSet::new();
     for seed in 0..200 {
         let flip = disk.flip_random_bit(seed, &segments).unwrap();
         let at = usize::try_from(flip.byte).unwrap();

@@ -9,6 +9,7 @@
 
 mod common;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -16,7 +17,6 @@ use chronik_log::{
     Entry, EntryKind, HardState, Index, LogConfig, LogError, MemDisk, Offset, PartitionLog, SegmentJob,
     Snapshot, SyncBatch, Term, UnsyncedPolicy,
 };
-use chronik_sorted::SortedMap;
 use common::Backing;
 use proptest::prelude::*;
 
@@ -98,7 +98,7 @@ struct Model {
     hard_states: Vec<HardState>,
     oldest_possible_state: usize,
     state_dirty: bool,
-    snapshots: SortedMap<Index, Snapshot>,
+    snapshots: BTreeMap<Index, Snapshot>,
 }
 
 impl Model {
@@ -113,7 +113,7 @@ impl Model {
             hard_states: vec![HardState::default()],
             oldest_possible_state: 0,
             state_dirty: false,
-            snapshots: SortedMap::new(),
+            snapshots: BTreeMap::new(),
         }
     }
 

@@ -16,9 +16,9 @@
 //! 3. The leader proposes `CompleteReassignments` with the resulting members. If they still match the target,
 //!    `replicas` becomes 4, 2, 1 and the other two lists are cleared.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use chronik_sorted::SortedMap;
 use chronik_wire::codec::{DecodeError, Reader};
 use chronik_wire::coded::{Coded, coded_struct};
 use chronik_wire::types::{DirectoryId, NodeId};
@@ -126,10 +126,7 @@ impl Assignment {
     ///
     /// # Panics
     /// Panics if `replicas` is empty.
-    pub fn initial(
-        replicas: Vec<NodeId>,
-        brokers: &SortedMap<NodeId, Arc<BrokerRegistration>>,
-    ) -> Assignment {
+    pub fn initial(replicas: Vec<NodeId>, brokers: &BTreeMap<NodeId, Arc<BrokerRegistration>>) -> Assignment {
         let designated = *replicas.first().expect("the caller has checked that there is a replica");
         let members = replicas.iter().map(|node| new_member(*node, 0, brokers)).collect();
         Assignment {
@@ -214,11 +211,7 @@ impl Assignment {
     }
 
     /// Adds a replica on `node` if the partition has a vacancy and no replica there.
-    pub(crate) fn fill_vacancy(
-        &mut self,
-        node: NodeId,
-        brokers: &SortedMap<NodeId, Arc<BrokerRegistration>>,
-    ) {
+    pub(crate) fn fill_vacancy(&mut self, node: NodeId, brokers: &BTreeMap<NodeId, Arc<BrokerRegistration>>) {
         if self.target_members().any(|member| member.node == node) {
             return;
         }
@@ -238,7 +231,7 @@ impl Assignment {
     pub(crate) fn restore_displaced(
         &mut self,
         node: NodeId,
-        brokers: &SortedMap<NodeId, Arc<BrokerRegistration>>,
+        brokers: &BTreeMap<NodeId, Arc<BrokerRegistration>>,
     ) -> bool {
         let mut target = self.target_nodes();
         if target.contains(&node) {
@@ -270,7 +263,7 @@ impl Assignment {
     pub(crate) fn start_reassignment(
         &mut self,
         target: &[NodeId],
-        brokers: &SortedMap<NodeId, Arc<BrokerRegistration>>,
+        brokers: &BTreeMap<NodeId, Arc<BrokerRegistration>>,
     ) {
         let original = self.original_replicas();
         let is_not_in_target = |node: &NodeId| !target.contains(node);
@@ -293,7 +286,7 @@ impl Assignment {
 
     /// Sets the target back to the original replicas. The cancellation completes when the replicas that the
     /// reassignment added have left the Raft group.
-    pub(crate) fn cancel_reassignment(&mut self, brokers: &SortedMap<NodeId, Arc<BrokerRegistration>>) {
+    pub(crate) fn cancel_reassignment(&mut self, brokers: &BTreeMap<NodeId, Arc<BrokerRegistration>>) {
         let original = self.original_replicas();
         self.start_reassignment(&original, brokers);
         for replica in &mut self.displaced {
@@ -315,7 +308,7 @@ impl Assignment {
     pub(crate) fn admit_replaced_disk(
         &mut self,
         node: NodeId,
-        brokers: &SortedMap<NodeId, Arc<BrokerRegistration>>,
+        brokers: &BTreeMap<NodeId, Arc<BrokerRegistration>>,
     ) -> bool {
         let registered = brokers.get(&node).map_or(DirectoryId(0), |broker| broker.directory);
         let existing = self.member(node).filter(|existing| existing.directory != registered).copied();
@@ -328,7 +321,7 @@ impl Assignment {
         &mut self,
         node: NodeId,
         generation: u32,
-        brokers: &SortedMap<NodeId, Arc<BrokerRegistration>>,
+        brokers: &BTreeMap<NodeId, Arc<BrokerRegistration>>,
     ) -> bool {
         let next = new_member(node, self.last_generation + 1, brokers);
         let is_match = |existing: &&mut Member| existing.node == node && existing.generation == generation;
@@ -356,7 +349,7 @@ impl Assignment {
     pub(crate) fn apply_unclean_election(
         &mut self,
         election: UncleanElection,
-        brokers: &SortedMap<NodeId, Arc<BrokerRegistration>>,
+        brokers: &BTreeMap<NodeId, Arc<BrokerRegistration>>,
     ) {
         for member in &mut self.members {
             let generation =
@@ -382,7 +375,7 @@ impl Assignment {
     }
 }
 
-fn new_member(node: NodeId, generation: u32, brokers: &SortedMap<NodeId, Arc<BrokerRegistration>>) -> Member {
+fn new_member(node: NodeId, generation: u32, brokers: &BTreeMap<NodeId, Arc<BrokerRegistration>>) -> Member {
     let directory = brokers.get(&node).map_or(DirectoryId(0), |broker| broker.directory);
     Member { node, generation, directory }
 }
@@ -401,7 +394,7 @@ mod tests {
 
     #[test]
     fn reassignment_tracks_adding_and_removing_replicas_until_completion() {
-        let brokers = SortedMap::new();
+        let brokers = BTreeMap::new();
         let mut assignment = Assignment::initial(nodes(&[1, 2, 3]), &brokers);
         assignment.start_reassignment(&nodes(&[4, 2, 1]), &brokers);
         assert_eq!(assignment.replicas, nodes(&[4, 2, 1, 3]));
@@ -416,7 +409,7 @@ mod tests {
 
     #[test]
     fn new_target_and_cancellation_are_relative_to_original_replicas() {
-        let brokers = SortedMap::new();
+        let brokers = BTreeMap::new();
         let mut assignment = Assignment::initial(nodes(&[1, 2, 3]), &brokers);
         assignment.start_reassignment(&nodes(&[1, 2, 4]), &brokers);
         assignment.start_reassignment(&nodes(&[1, 2, 5]), &brokers);

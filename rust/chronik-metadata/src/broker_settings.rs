@@ -1,6 +1,7 @@
 //! The effective configuration of a broker, parsed into typed values.
 
-use chronik_sorted::SortedMap;
+use std::collections::BTreeMap;
+
 use chronik_wire::types::NodeId;
 
 use crate::image::MetaImage;
@@ -71,7 +72,7 @@ pub struct ConnectionSettings {
     /// The maximum number of connections from one IP address. Further connections are closed.
     pub max_connections_per_ip: usize,
     /// Limits that replace `max_connections_per_ip` for individual addresses.
-    pub per_ip_overrides: SortedMap<String, usize>,
+    pub per_ip_overrides: BTreeMap<String, usize>,
     /// How long a connection may be idle before it is closed, or `None` for no limit.
     pub idle_max_ms: Option<u64>,
     /// The maximum size of a request, in bytes.
@@ -91,7 +92,7 @@ impl BrokerSettings {
     pub(crate) fn resolve(
         image: &MetaImage,
         node: NodeId,
-        static_config: &SortedMap<String, String>,
+        static_config: &BTreeMap<String, String>,
     ) -> BrokerSettings {
         let text = |name: &str| {
             image.resolve_broker_config(name, node, static_config).and_then(|resolved| resolved.value)
@@ -143,7 +144,7 @@ impl BrokerSettings {
 
 /// Parses a list of per-address connection limits, such as `127.0.0.1:20,[::1]:5`. Malformed entries are
 /// skipped.
-fn parse_per_ip_overrides(overrides: &str) -> SortedMap<String, usize> {
+fn parse_per_ip_overrides(overrides: &str) -> BTreeMap<String, usize> {
     overrides.split(',').filter_map(parse_per_ip_override).collect()
 }
 
@@ -173,6 +174,6 @@ mod tests {
         let connections = settings(&[overrides, ("connections.max.idle.ms", "-1")]).connections;
         assert_eq!(connections.idle_max_ms, None);
         let expected = [("127.0.0.1".to_owned(), 20), ("::1".to_owned(), 5)];
-        assert_eq!(connections.per_ip_overrides, SortedMap::from(expected));
+        assert_eq!(connections.per_ip_overrides, BTreeMap::from(expected));
     }
 }

@@ -4,8 +4,9 @@
 //! cannot be derived from the log, such as random ids, the set of live brokers, and defaults from its own
 //! configuration.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
-use chronik_sorted::SortedMap;
 use chronik_wire::codec::{DecodeError, DecodeErrorKind, EncodeError, Reader};
 use chronik_wire::coded::{self, Coded, coded_enum, coded_struct};
 use chronik_wire::level::Level;
@@ -439,9 +440,9 @@ pub struct BrokerListeners {
     pub id: NodeId,
     /// The broker's advertised address by listener name. A client that connects to any broker through a
     /// listener receives the addresses with that listener's name.
-    pub endpoints: SortedMap<String, Endpoint>,
+    pub endpoints: BTreeMap<String, Endpoint>,
 }
-coded_struct!(BrokerListeners { id: NodeId, endpoints: SortedMap<String, Endpoint> });
+coded_struct!(BrokerListeners { id: NodeId, endpoints: BTreeMap<String, Endpoint> });
 
 /// Topics to create.
 #[derive(Debug, Clone, PartialEq, Eq)]

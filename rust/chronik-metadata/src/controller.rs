@@ -8,11 +8,10 @@
 //!
 //! Applying a command never fails. A command that cannot be carried out produces a reply with an error code.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use chronik_sorted::SortedMap;
 use chronik_wire::codec::DecodeError;
 use chronik_wire::coded::encoded_bytes;
 use chronik_wire::types::Offset;
@@ -150,7 +149,7 @@ impl Controller {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 struct ReplyCache {
     order: VecDeque<CommandId>,
-    by_id: SortedMap<CommandId, CommandReply>,
+    by_id: BTreeMap<CommandId, CommandReply>,
     items: usize,
     bytes: usize,
 }

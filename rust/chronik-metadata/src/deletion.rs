@@ -4,7 +4,8 @@
 //! deletion is therefore *pending* until too few such nodes are left to form a majority of any partition. Until then, it is
 //! not acknowledged, and the topic's name cannot be used again.
 
-use chronik_sorted::SortedSet;
+use std::collections::BTreeSet;
+
 use chronik_wire::coded::coded_struct;
 use chronik_wire::types::{NodeId, TopicId};
 
@@ -29,14 +30,14 @@ coded_struct!(Quorum { nodes: Vec<NodeId>, size: u32 });
 
 impl PendingDeletion {
     pub(crate) fn new(id: TopicId, partitions: &[Assignment]) -> PendingDeletion {
-        let quorums: SortedSet<Quorum> = partitions.iter().flat_map(possible_quorums).collect();
+        let quorums: BTreeSet<Quorum> = partitions.iter().flat_map(possible_quorums).collect();
         PendingDeletion { id, quorums: quorums.into_iter().collect() }
     }
 
     /// Returns the nodes that could serve a partition of the topic, if `may_run` is true for those that may still run their
     /// replicas. The deletion can be completed when there are none.
-    pub fn blocking_nodes(&self, may_run: impl Fn(NodeId) -> bool) -> SortedSet<NodeId> {
-        let mut blocking = SortedSet::new();
+    pub fn blocking_nodes(&self, may_run: impl Fn(NodeId) -> bool) -> BTreeSet<NodeId> {
+        let mut blocking = BTreeSet::new();
         for Quorum { nodes, size } in &self.quorums {
             let running = || nodes.iter().copied().filter(|node| may_run(*node));
             if running().count() >= *size as usize {
@@ -70,13 +71,13 @@ fn possible_quorums(assignment: &Assignment) -> impl Iterator<Item = Quorum> {
 
 #[cfg(test)]
 mod tests {
-    use chronik_sorted::SortedMap;
+    use std::collections::BTreeMap;
 
     use super::*;
     use crate::UncleanElection;
 
     fn assignment(nodes: &[i32]) -> Assignment {
-        Assignment::initial(nodes.iter().copied().map(NodeId).collect(), &SortedMap::new())
+        Assignment::initial(nodes.iter().copied().map(NodeId).collect(), &BTreeMap::new())
     }
 
     fn blocking(partitions: &[Assignment], running: &[i32]) -> Vec<i32> {
@@ -97,7 +98,7 @@ mod tests {
 
     #[test]
     fn a_group_that_may_have_fewer_voters_has_a_smaller_majority() {
-        let brokers = SortedMap::new();
+        let brokers = BTreeMap::new();
         let mut moving = assignment(&[1, 2, 3]);
         moving.start_reassignment(&[NodeId(3)], &brokers);
         assert_eq!(blocking(&[moving], &[3]), [3]);

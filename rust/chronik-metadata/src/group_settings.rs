@@ -1,7 +1,8 @@
 //! Resolves the effective configuration of a group. Each value is the group's override if it has one and the
 //! broker's value otherwise, clamped to the broker's minimum and maximum.
 
-use chronik_sorted::SortedMap;
+use std::collections::BTreeMap;
+
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::NodeId;
 
@@ -12,8 +13,8 @@ use crate::reply::ItemError;
 /// The group setting that names the topic of a share group's dead-letter queue.
 pub const DEAD_LETTER_TOPIC_KEY: &str = "errors.deadletterqueue.topic.name";
 
-type Overrides = SortedMap<String, String>;
-type StaticConfig = SortedMap<String, String>;
+type Overrides = BTreeMap<String, String>;
+type StaticConfig = BTreeMap<String, String>;
 
 /// The effective broker configuration of one node, from which group defaults and bounds are read.
 #[derive(Debug, Clone, Copy)]

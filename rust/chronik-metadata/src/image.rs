@@ -6,9 +6,9 @@
 //! The image does not contain partition leaders, ISRs or broker liveness. Each Raft group tracks its own
 //! leader and ISR, and each node has its own view of which nodes are alive.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::coded::{Coded, coded_struct};
 use chronik_wire::level::Level;
 use chronik_wire::types::{DirectoryId, NodeId, Offset, PartitionIndex, PartitionKey, TopicId};
@@ -36,13 +36,13 @@ pub struct Topic {
     /// The assignments, by partition index.
     pub partitions: Vec<Assignment>,
     /// Configuration overrides.
-    pub configs: SortedMap<String, String>,
+    pub configs: BTreeMap<String, String>,
 }
 coded_struct!(Topic {
     name: Arc<str>,
     id: TopicId,
     partitions: Vec<Assignment>,
-    configs: SortedMap<String, String>,
+    configs: BTreeMap<String, String>,
 });
 
 impl Topic {
@@ -76,27 +76,27 @@ pub struct MetaImage {
     /// The first producer id of the next block to allocate.
     pub next_producer_id: i64,
     /// The registered brokers by id, whether or not they are alive.
-    pub brokers: Arc<SortedMap<NodeId, Arc<Broker>>>,
+    pub brokers: Arc<BTreeMap<NodeId, Arc<Broker>>>,
     by_name: SharedMap<Arc<str>, Arc<Topic>>,
     by_id: SharedMap<TopicId, Arc<Topic>>,
     /// The deleted topics whose names cannot be used yet, by name.
-    pub deletions: Arc<SortedMap<String, PendingDeletion>>,
+    pub deletions: Arc<BTreeMap<String, PendingDeletion>>,
     pub losses: Arc<crate::losses::Losses>,
-    broker_configs: Arc<SortedMap<Option<NodeId>, SortedMap<String, String>>>,
-    group_configs: Arc<SortedMap<String, SortedMap<String, String>>>,
+    broker_configs: Arc<BTreeMap<Option<NodeId>, BTreeMap<String, String>>>,
+    group_configs: Arc<BTreeMap<String, BTreeMap<String, String>>>,
     /// The members of the metadata Raft group by node, including tombstones of removed brokers.
-    quorum: Arc<SortedMap<NodeId, QuorumMember>>,
+    quorum: Arc<BTreeMap<NodeId, QuorumMember>>,
     /// The brokers that are being removed, whose replicas are moving to other brokers.
-    draining: Arc<SortedSet<NodeId>>,
+    draining: Arc<BTreeSet<NodeId>>,
     /// Client quotas, by entity and quota name.
-    pub quotas: Arc<SortedMap<QuotaEntity, SortedMap<String, QuotaValue>>>,
-    pub acls: Arc<SortedSet<Acl>>,
+    pub quotas: Arc<BTreeMap<QuotaEntity, BTreeMap<String, QuotaValue>>>,
+    pub acls: Arc<BTreeSet<Acl>>,
     /// SCRAM credentials, by user and mechanism.
-    pub scram_credentials: Arc<SortedMap<(String, ScramMechanism), ScramCredential>>,
+    pub scram_credentials: Arc<BTreeMap<(String, ScramMechanism), ScramCredential>>,
     /// Delegation tokens, by id.
-    pub delegation_tokens: Arc<SortedMap<String, DelegationToken>>,
+    pub delegation_tokens: Arc<BTreeMap<String, DelegationToken>>,
     /// The advertised addresses of named listeners, by broker and listener name.
-    listeners: Arc<SortedMap<NodeId, SortedMap<String, Endpoint>>>,
+    listeners: Arc<BTreeMap<NodeId, BTreeMap<String, Endpoint>>>,
     /// The startup settings that belong to the cluster.
     pub policy: Arc<ClusterPolicy>,
     partition_count: usize,
@@ -132,7 +132,7 @@ impl Default for MetaImage {
 }
 
 /// The empty map that is returned for a resource without overrides.
-static NO_OVERRIDES: SortedMap<String, String> = SortedMap::new();
+static NO_OVERRIDES: BTreeMap<String, String> = BTreeMap::new();
 
 impl MetaImage {
     /// Looks up a topic by name.
@@ -220,12 +220,12 @@ impl MetaImage {
     }
 
     /// Returns the addresses of a broker's named listeners, or `None` if it has only its default listener.
-    pub fn listeners_of(&self, node: NodeId) -> Option<&SortedMap<String, Endpoint>> {
+    pub fn listeners_of(&self, node: NodeId) -> Option<&BTreeMap<String, Endpoint>> {
         self.listeners.get(&node)
     }
 
     /// Returns the configuration overrides of one broker, or the cluster-wide overrides if `node` is `None`.
-    pub fn broker_overrides(&self, node: Option<NodeId>) -> &SortedMap<String, String> {
+    pub fn broker_overrides(&self, node: Option<NodeId>) -> &BTreeMap<String, String> {
         self.broker_configs.get(&node).unwrap_or(&NO_OVERRIDES)
     }
 
@@ -235,7 +235,7 @@ impl MetaImage {
     }
 
     /// Returns the configuration overrides of one group.
-    pub fn group_overrides(&self, group: &str) -> &SortedMap<String, String> {
+    pub fn group_overrides(&self, group: &str) -> &BTreeMap<String, String> {
         self.group_configs.get(group).unwrap_or(&NO_OVERRIDES)
     }
 
@@ -358,18 +358,18 @@ impl MetaImage {
         }
     }
 
-    pub(crate) fn quorum(&self) -> &SortedMap<NodeId, QuorumMember> {
+    pub(crate) fn quorum(&self) -> &BTreeMap<NodeId, QuorumMember> {
         &self.quorum
     }
 
-    pub(crate) fn draining(&self) -> &SortedSet<NodeId> {
+    pub(crate) fn draining(&self) -> &BTreeSet<NodeId> {
         &self.draining
     }
 
     pub(crate) fn restore_quorum(
         &mut self,
-        quorum: SortedMap<NodeId, QuorumMember>,
-        draining: SortedSet<NodeId>,
+        quorum: BTreeMap<NodeId, QuorumMember>,
+        draining: BTreeSet<NodeId>,
     ) {
         (self.quorum, self.draining) = (Arc::new(quorum), Arc::new(draining));
     }
@@ -398,7 +398,7 @@ impl MetaImage {
         Some(topic)
     }
 
-    pub(crate) fn set_broker_overrides(&mut self, node: Option<NodeId>, configs: SortedMap<String, String>) {
+    pub(crate) fn set_broker_overrides(&mut self, node: Option<NodeId>, configs: BTreeMap<String, String>) {
         let all = Arc::make_mut(&mut self.broker_configs);
         if configs.is_empty() {
             all.remove(&node);
@@ -407,7 +407,7 @@ impl MetaImage {
         }
     }
 
-    pub(crate) fn set_listeners(&mut self, node: NodeId, endpoints: SortedMap<String, Endpoint>) {
+    pub(crate) fn set_listeners(&mut self, node: NodeId, endpoints: BTreeMap<String, Endpoint>) {
         let all = Arc::make_mut(&mut self.listeners);
         if endpoints.is_empty() {
             all.remove(&node);
@@ -416,12 +416,12 @@ impl MetaImage {
         }
     }
 
-    pub(crate) fn listeners(&self) -> &SortedMap<NodeId, SortedMap<String, Endpoint>> {
+    pub(crate) fn listeners(&self) -> &BTreeMap<NodeId, BTreeMap<String, Endpoint>> {
         &self.listeners
     }
 
     /// Replaces the configuration overrides of a group in this copy of the image.
-    pub fn set_group_overrides(&mut self, group: String, configs: SortedMap<String, String>) {
+    pub fn set_group_overrides(&mut self, group: String, configs: BTreeMap<String, String>) {
         let all = Arc::make_mut(&mut self.group_configs);
         if configs.is_empty() {
             all.remove(&group);
@@ -430,7 +430,7 @@ impl MetaImage {
         }
     }
 
-    pub(crate) fn set_quotas(&mut self, entity: QuotaEntity, quotas: SortedMap<String, QuotaValue>) {
+    pub(crate) fn set_quotas(&mut self, entity: QuotaEntity, quotas: BTreeMap<String, QuotaValue>) {
         let all = Arc::make_mut(&mut self.quotas);
         if quotas.is_empty() {
             all.remove(&entity);
@@ -439,11 +439,11 @@ impl MetaImage {
         }
     }
 
-    pub(crate) fn group_configs(&self) -> &SortedMap<String, SortedMap<String, String>> {
+    pub(crate) fn group_configs(&self) -> &BTreeMap<String, BTreeMap<String, String>> {
         &self.group_configs
     }
 
-    pub(crate) fn broker_configs(&self) -> &SortedMap<Option<NodeId>, SortedMap<String, String>> {
+    pub(crate) fn broker_configs(&self) -> &BTreeMap<Option<NodeId>, BTreeMap<String, String>> {
         &self.broker_configs
     }
 }
@@ -453,12 +453,12 @@ mod tests {
     use super::*;
 
     fn topic(name: &str, id: u128, partitions: usize) -> Topic {
-        let assignment = Assignment::initial(vec![NodeId(1), NodeId(2)], &SortedMap::new());
+        let assignment = Assignment::initial(vec![NodeId(1), NodeId(2)], &BTreeMap::new());
         Topic {
             name: name.into(),
             id: TopicId(id),
             partitions: vec![assignment; partitions],
-            configs: SortedMap::new(),
+            configs: BTreeMap::new(),
         }
     }
 

@@ -1,10 +1,10 @@
 //! What a replica's directory records about its topic, and how topics are recovered from those labels when the metadata
 //! log has lost them.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use chronik_sorted::SortedMap;
 use chronik_wire::codec::DecodeError;
 use chronik_wire::coded::{self, Coded, coded_struct};
 use chronik_wire::level::Level;
@@ -34,10 +34,10 @@ pub struct TopicLabel {
     assignment: Assignment,
     /// The encoding of an assignment omits its election.
     election: Option<UncleanElection>,
-    overrides: SortedMap<String, String>,
+    overrides: BTreeMap<String, String>,
     /// The retention settings that the topic gets from dynamic broker settings or from the cluster's policy, which are
     /// lost with the log too.
-    inherited: SortedMap<String, String>,
+    inherited: BTreeMap<String, String>,
 }
 coded_struct!(TopicLabel {
     offset: Offset,
@@ -49,8 +49,8 @@ coded_struct!(TopicLabel {
     partition_count: u32,
     assignment: Assignment,
     election: Option<UncleanElection>,
-    overrides: SortedMap<String, String>,
-    inherited: SortedMap<String, String>,
+    overrides: BTreeMap<String, String>,
+    inherited: BTreeMap<String, String>,
 });
 
 impl TopicLabel {
@@ -112,9 +112,9 @@ impl TopicLabel {
 }
 
 impl MetaImage {
-    fn inherited_retention(&self, topic: &Topic, node: NodeId) -> SortedMap<String, String> {
+    fn inherited_retention(&self, topic: &Topic, node: NodeId) -> BTreeMap<String, String> {
         let inherited = |key: &&str| {
-            let resolved = self.resolve_topic_config(topic, key, node, &SortedMap::new())?;
+            let resolved = self.resolve_topic_config(topic, key, node, &BTreeMap::new())?;
             // Without the node's own settings, a static value is one that the node has adopted.
             (!matches!(resolved.source, ConfigSource::DynamicTopic | ConfigSource::Default))
                 .then_some(((*key).to_owned(), resolved.value?))
@@ -128,7 +128,7 @@ impl MetaImage {
     pub fn with_labelled_topics(&self, mut labels: Vec<TopicLabel>, node: NodeId) -> MetaImage {
         let mut image = self.clone();
         labels.sort_by_key(|label| label.offset);
-        let mut by_topic = SortedMap::<TopicId, Vec<&TopicLabel>>::new();
+        let mut by_topic = BTreeMap::<TopicId, Vec<&TopicLabel>>::new();
         for label in &labels {
             by_topic.entry(label.id).or_default().push(label);
             image.offset = image.offset.max(label.offset);
@@ -154,7 +154,7 @@ impl MetaImage {
         let replicas = newest.assignment.replicas.clone();
         let members =
             newest.assignment.members.iter().map(|member| Member { generation: 0, ..*member }).collect();
-        let assumed = Assignment { members, ..Assignment::initial(replicas, &SortedMap::new()) };
+        let assumed = Assignment { members, ..Assignment::initial(replicas, &BTreeMap::new()) };
         partitions.resize(partitions.len().max(newest.partition_count as usize), assumed);
         for label in labels {
             if let Some(assignment) = partitions.get_mut(label.partition.0 as usize) {
@@ -189,7 +189,7 @@ mod tests {
     fn image_with(offset: i64, id: u128, overrides: &[(&str, &str)]) -> MetaImage {
         let mut image = MetaImage::default();
         (image.offset, image.cluster_id) = (Offset(offset), Some("cluster".to_owned()));
-        let partitions = vec![Assignment::initial(vec![NODE], &SortedMap::new()); 3];
+        let partitions = vec![Assignment::initial(vec![NODE], &BTreeMap::new()); 3];
         let configs = overrides.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
         image.put_topic(Topic { name: "orders".into(), id: TopicId(id), partitions, configs });
         image

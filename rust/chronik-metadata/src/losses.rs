@@ -3,32 +3,32 @@
 //! New records reuse the offsets of lost ones. A coordinator that a loss concerns therefore adjusts its state, as a
 //! restore does, and settles the loss before it serves another request.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::coded::coded_struct;
 use chronik_wire::types::{Offset, PartitionKey};
 
 use crate::limits;
 
 /// The offsets at which partitions continue after they have lost records.
-pub type LogEnds = SortedMap<PartitionKey, Offset>;
+pub type LogEnds = BTreeMap<PartitionKey, Offset>;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Losses {
     /// How many losses the cluster has recorded. Each has the count that it has reached as its number.
     pub count: u64,
-    pending: SortedMap<u64, Loss>,
+    pending: BTreeMap<u64, Loss>,
 }
-coded_struct!(Losses { count: u64, pending: SortedMap<u64, Loss> });
+coded_struct!(Losses { count: u64, pending: BTreeMap<u64, Loss> });
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Loss {
     pub(crate) ends: Arc<LogEnds>,
     /// The coordinator partitions that have not adjusted yet.
-    pub(crate) waiting: SortedSet<PartitionKey>,
+    pub(crate) waiting: BTreeSet<PartitionKey>,
 }
-coded_struct!(Loss { ends: Arc<LogEnds>, waiting: SortedSet<PartitionKey> });
+coded_struct!(Loss { ends: Arc<LogEnds>, waiting: BTreeSet<PartitionKey> });
 
 impl Losses {
     /// Whether the coordinator of this partition has yet to adjust to a loss.

@@ -1,8 +1,8 @@
 //! Derives the metadata of a new single-node cluster from that of a lost one.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::level::Level;
 use chronik_wire::types::{DirectoryId, NodeId, PartitionKey};
 
@@ -29,8 +29,8 @@ impl MetaImage {
         image.brokers = Arc::default();
         image.deletions = Arc::default();
         image.policy = Arc::new(self.policy.without_members());
-        image.restore_quorum(SortedMap::new(), SortedSet::new());
-        self.brokers.keys().for_each(|id| image.set_listeners(*id, SortedMap::new()));
+        image.restore_quorum(BTreeMap::new(), BTreeSet::new());
+        self.brokers.keys().for_each(|id| image.set_listeners(*id, BTreeMap::new()));
         for topic in self.topics() {
             let partitions = topic.keyed_partitions().map(|(key, old)| {
                 with_sole_member(old, Member { node, generation: generation(key), directory })
@@ -48,7 +48,7 @@ impl MetaImage {
 }
 
 fn with_sole_member(old: &Assignment, member: Member) -> Assignment {
-    let lost: SortedSet<NodeId> =
+    let lost: BTreeSet<NodeId> =
         old.replicas.iter().copied().chain(old.vacancies()).filter(|node| *node != member.node).collect();
     let awaited = old.unfilled().filter(|from| *from == DisplacedReplica::NO_BROKER);
     let factor = old.replication_factor() + old.gained_replicas();
@@ -58,6 +58,6 @@ fn with_sole_member(old: &Assignment, member: Member) -> Assignment {
         members: vec![member],
         last_generation: old.last_generation.max(member.generation),
         displaced: vacancies.map(|from| DisplacedReplica { from, successor: None }).collect(),
-        ..Assignment::initial(vec![member.node], &SortedMap::new())
+        ..Assignment::initial(vec![member.node], &BTreeMap::new())
     }
 }

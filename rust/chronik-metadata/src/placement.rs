@@ -9,7 +9,8 @@
 //! lap of the cursor, so that the load of a failed broker is spread over all the others. Brokers in racks
 //! that the partition does not use yet are preferred.
 
-use chronik_sorted::{SortedMap, SortedSet};
+use std::collections::{BTreeMap, BTreeSet};
+
 use chronik_wire::level::Level;
 use chronik_wire::types::NodeId;
 
@@ -67,7 +68,7 @@ impl<'a> Placement<'a> {
 
         let leader = self.broker_at(position);
         let mut replicas = vec![leader.node];
-        let mut racks = SortedSet::from([leader.rack]);
+        let mut racks = BTreeSet::from([leader.rack]);
         let mut skipped = Vec::new();
         for candidate in after_leader.map(|index| self.broker_at(index)) {
             if replicas.len() == replica_count {
@@ -93,7 +94,7 @@ impl<'a> Placement<'a> {
 /// Orders brokers so that neighbours are in different racks where possible: the first broker of each rack,
 /// then the second of each rack, and so on.
 fn interleave_racks(brokers: Vec<Candidate<'_>>, level: Level) -> Vec<Candidate<'_>> {
-    let mut racks: SortedMap<Option<&str>, (usize, NodeId)> = SortedMap::new();
+    let mut racks: BTreeMap<Option<&str>, (usize, NodeId)> = BTreeMap::new();
     let mut ranked = Vec::with_capacity(brokers.len());
     for broker in brokers {
         let (rank, first_in_rack) = racks.entry(broker.rack).or_insert((0, broker.node));
@@ -122,12 +123,12 @@ mod tests {
         placement: &Placement<'_>,
         partitions: u64,
         replicas: usize,
-    ) -> (SortedMap<NodeId, u64>, SortedMap<NodeId, u64>) {
-        let (mut leaders, mut all) = (SortedMap::new(), SortedMap::new());
+    ) -> (BTreeMap<NodeId, u64>, BTreeMap<NodeId, u64>) {
+        let (mut leaders, mut all) = (BTreeMap::new(), BTreeMap::new());
         for cursor in 0..partitions {
             let placed = placement.choose_replicas(cursor, replicas);
             assert_eq!(
-                placed.iter().collect::<SortedSet<_>>().len(),
+                placed.iter().collect::<BTreeSet<_>>().len(),
                 replicas,
                 "the replicas must be distinct"
             );
@@ -169,7 +170,7 @@ mod tests {
     #[test]
     fn partitions_with_the_same_leader_get_different_followers() {
         let placement = Placement::new(brokers_without_racks(6).into_iter(), &[], Level::V7);
-        let followers: SortedSet<NodeId> =
+        let followers: BTreeSet<NodeId> =
             (0..5).map(|lap| placement.choose_replicas(lap * 6, 2)).map(|placed| placed[1]).collect();
         assert_eq!(followers.len(), 5);
     }
@@ -177,12 +178,12 @@ mod tests {
     #[test]
     fn replicas_use_every_rack_before_reusing_one() {
         let brokers = [(1, "a"), (2, "a"), (3, "b"), (4, "b"), (5, "c"), (6, "c")];
-        let racks: SortedMap<NodeId, &str> = brokers.iter().map(|&(id, rack)| (NodeId(id), rack)).collect();
+        let racks: BTreeMap<NodeId, &str> = brokers.iter().map(|&(id, rack)| (NodeId(id), rack)).collect();
         let placement =
             Placement::new(brokers.iter().map(|&(id, rack)| (NodeId(id), Some(rack))), &[], Level::V7);
         for cursor in 0..60 {
             let placed = placement.choose_replicas(cursor, 3);
-            let used: SortedSet<_> = placed.iter().map(|node| racks[node]).collect();
+            let used: BTreeSet<_> = placed.iter().map(|node| racks[node]).collect();
             assert_eq!(used.len(), 3, "{placed:?}");
             assert_eq!(placement.choose_replicas(cursor, 6).len(), 6);
         }

@@ -7,9 +7,9 @@
 //! Unless a majority of the members votes, the previous value counts as a vote too. It therefore outlives the nodes
 //! that set it, and one node cannot lower it for all that have adopted it.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
-use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::coded::coded_struct;
 use chronik_wire::types::{DirectoryId, NodeId};
 
@@ -18,7 +18,7 @@ use crate::config_catalogue::{
 };
 
 /// Values by the name of their broker key.
-type Settings = SortedMap<String, String>;
+type Settings = BTreeMap<String, String>;
 
 /// The key under which a setting is given, and its value. `None` is the default.
 type Vote = Option<(String, String)>;
@@ -53,19 +53,19 @@ coded_struct!(MemberPolicy { directory: DirectoryId, settings: Settings, adopted
 /// The members' declarations, and the values that result from them.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ClusterPolicy {
-    members: SortedMap<NodeId, MemberPolicy>,
+    members: BTreeMap<NodeId, MemberPolicy>,
     /// The values that are not defaults. It is `None` until all members have declared theirs for the first time, and
     /// each node uses its own settings meanwhile.
     applied: Option<Settings>,
 }
-coded_struct!(ClusterPolicy { members: SortedMap<NodeId, MemberPolicy>, applied: Option<Settings> });
+coded_struct!(ClusterPolicy { members: BTreeMap<NodeId, MemberPolicy>, applied: Option<Settings> });
 
 /// A cluster setting for which a member has another value than the one that applies.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Disagreement {
     pub setting: &'static str,
     /// The value of each member that votes, as `key=value` or `the default`.
-    pub values: SortedMap<NodeId, String>,
+    pub values: BTreeMap<NodeId, String>,
     /// The value that applies, or `None` if each member uses its own.
     pub applied: Option<String>,
 }
@@ -128,7 +128,7 @@ impl Setting {
     }
 }
 
-fn elements(list: &str) -> SortedSet<&str> {
+fn elements(list: &str) -> BTreeSet<&str> {
     list.split([',', ';']).map(str::trim).filter(|element| !element.is_empty()).collect()
 }
 
@@ -218,11 +218,11 @@ impl ClusterPolicy {
     /// Returns the settings that a member has declared or that apply. All votes on the others are for the default.
     fn settings_in_use(&self) -> impl Iterator<Item = &'static Setting> {
         let sources = self.members.values().map(|member| &member.settings).chain(&self.applied);
-        let names: SortedSet<&str> = sources.flat_map(Settings::keys).map(String::as_str).collect();
+        let names: BTreeSet<&str> = sources.flat_map(Settings::keys).map(String::as_str).collect();
         Setting::all().filter(move |setting| setting.spellings.iter().any(|key| names.contains(key.name)))
     }
 
-    fn votes(&self, setting: &Setting) -> SortedMap<NodeId, Vote> {
+    fn votes(&self, setting: &Setting) -> BTreeMap<NodeId, Vote> {
         let voters = self
             .members
             .iter()
@@ -237,7 +237,7 @@ impl ClusterPolicy {
     pub(crate) fn declare(
         &mut self,
         declaration: &PolicyDeclaration,
-        members: &SortedSet<NodeId>,
+        members: &BTreeSet<NodeId>,
     ) -> Result<(), String> {
         let PolicyDeclaration { node, directory, is_founder, settings } = declaration;
         let is_restored = self.applied.is_some() && self.members.is_empty();
@@ -298,17 +298,17 @@ impl ClusterPolicy {
     }
 
     /// Ends the vote of a node that has left. `members` are the remaining ones.
-    pub(crate) fn remove(&mut self, node: NodeId, members: &SortedSet<NodeId>) {
+    pub(crate) fn remove(&mut self, node: NodeId, members: &BTreeSet<NodeId>) {
         self.members.remove(&node);
         self.update(members);
     }
 
     /// Returns the policy of a cluster that is restored from this one.
     pub(crate) fn without_members(&self) -> ClusterPolicy {
-        ClusterPolicy { members: SortedMap::new(), applied: self.applied.clone() }
+        ClusterPolicy { members: BTreeMap::new(), applied: self.applied.clone() }
     }
 
-    fn update(&mut self, members: &SortedSet<NodeId>) {
+    fn update(&mut self, members: &BTreeSet<NodeId>) {
         if self.members.is_empty() || !members.iter().all(|node| self.members.contains_key(node)) {
             return;
         }

@@ -5,7 +5,8 @@
 //! its first registration. If the broker later registers with another disk, it cannot vote until that disk is
 //! admitted.
 
-use chronik_sorted::SortedMap;
+use std::collections::BTreeMap;
+
 use chronik_wire::coded::coded_struct;
 use chronik_wire::types::{DirectoryId, NodeId};
 
@@ -39,7 +40,7 @@ pub fn derive_member_generation(directory: DirectoryId) -> u32 {
 /// A leaving broker remains a member while it holds replicas, because it needs the metadata to learn when
 /// they have been reassigned.
 pub(crate) fn target_members(
-    quorum: &SortedMap<NodeId, QuorumMember>,
+    quorum: &BTreeMap<NodeId, QuorumMember>,
     initial_members: &[NodeId],
     holds_replicas: impl Fn(NodeId) -> bool,
 ) -> Vec<(Member, bool)> {
@@ -67,7 +68,7 @@ mod tests {
     #[test]
     fn initial_members_come_first_and_stay_members_before_registering() {
         let quorum =
-            SortedMap::from([quorum_entry(0, 9, false), quorum_entry(1, 0, false), quorum_entry(2, 0, true)]);
+            BTreeMap::from([quorum_entry(0, 9, false), quorum_entry(1, 0, false), quorum_entry(2, 0, true)]);
         let initial_members = [1, 2, 3].map(NodeId);
         let nodes = |holds_replicas: bool| {
             let target = target_members(&quorum, &initial_members, |_| holds_replicas);

@@ -18,9 +18,9 @@
 
 mod space;
 
+use std::collections::BTreeSet;
 use std::fmt;
 
-use chronik_sorted::SortedSet;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::{NodeId, PartitionKey};
 
@@ -68,7 +68,7 @@ impl fmt::Display for PartitionList {
 }
 
 /// Formats the subject and verb of a clause: "node 3 is" or "nodes 3, 5 are".
-pub fn format_nodes_with_verb(nodes: &SortedSet<NodeId>) -> String {
+pub fn format_nodes_with_verb(nodes: &BTreeSet<NodeId>) -> String {
     let ids = nodes.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", ");
     if nodes.len() == 1 { format!("node {ids} is") } else { format!("nodes {ids} are") }
 }
@@ -83,7 +83,7 @@ pub struct RemovalCheck<'a> {
     /// The nodes that the cluster was bootstrapped with.
     pub initial_members: &'a [NodeId],
     /// Those partitions of the node to be removed that are known to have a live leader.
-    pub led: &'a SortedSet<PartitionKey>,
+    pub led: &'a BTreeSet<PartitionKey>,
     pub disks: &'a DiskUsage,
 }
 
@@ -131,7 +131,7 @@ impl RemovalCheck<'_> {
     }
 
     fn check_majorities(&self, node: NodeId, after: &MetaImage) -> Result<(), ItemError> {
-        let mut unavailable = SortedSet::new();
+        let mut unavailable = BTreeSet::new();
         let mut has_majority = |voters: &[Member]| {
             let missing = || voters.iter().filter(|member| !self.can_vote(member));
             let has_majority = 2 * missing().count() < voters.len();
@@ -172,7 +172,7 @@ impl RemovalCheck<'_> {
     /// Describes the offline partitions that have a replica on `node`, with the cause and the remedy. Returns `None` if
     /// there are none.
     pub fn describe_offline_partitions(&self, node: NodeId) -> Option<String> {
-        let (mut offline, mut unavailable) = (PartitionList::default(), SortedSet::new());
+        let (mut offline, mut unavailable) = (PartitionList::default(), BTreeSet::new());
         for (key, topic, assignment) in self.image.partitions_on_node(node) {
             if self.is_offline(key, assignment) {
                 offline.push(&topic.name, key);
@@ -199,8 +199,8 @@ impl RemovalCheck<'_> {
         !has_majority && !self.led.contains(&key)
     }
 
-    fn describe_unavailable(&self, nodes: &SortedSet<NodeId>) -> String {
-        let (wiped, down): (SortedSet<_>, SortedSet<_>) =
+    fn describe_unavailable(&self, nodes: &BTreeSet<NodeId>) -> String {
+        let (wiped, down): (BTreeSet<_>, BTreeSet<_>) =
             nodes.iter().partition(|node| self.live.contains(node));
         let causes = [(down, "down"), (wiped, "on a disk that has not been readmitted")];
         let causes = causes.iter().filter(|(nodes, _)| !nodes.is_empty());
@@ -218,10 +218,10 @@ impl RemovalCheck<'_> {
     fn build_warnings(&self, node: NodeId, after: &MetaImage) -> Vec<String> {
         let racks = |nodes: &[NodeId]| {
             let racks = nodes.iter().filter_map(|node| after.brokers.get(node)?.rack.as_deref());
-            racks.collect::<SortedSet<_>>().len()
+            racks.collect::<BTreeSet<_>>().len()
         };
         let [mut shrinking, mut fewer_racks, mut waiting] = [(); 3].map(|()| PartitionList::default());
-        let mut down = SortedSet::new();
+        let mut down = BTreeSet::new();
         for (key, topic, before) in self.image.partitions_on_node(node) {
             let Some(assignment) = after.assignment(key) else { continue };
             let (old, new) = (before.target_nodes(), assignment.target_nodes());

@@ -6,7 +6,8 @@
 //! [`BrokerSettings`] hold typed values for the code that acts on them. [`ResolvedConfig`] holds the text and
 //! its sources, for DescribeConfigs.
 
-use chronik_sorted::SortedMap;
+use std::collections::BTreeMap;
+
 use chronik_wire::batch::Compression;
 use chronik_wire::types::NodeId;
 
@@ -64,7 +65,7 @@ impl ResolvedConfig {
 }
 
 /// The static configuration that a broker was started with, by Kafka key name.
-type StaticConfig = SortedMap<String, String>;
+type StaticConfig = BTreeMap<String, String>;
 
 impl MetaImage {
     /// Resolves a topic key on `node`. Returns `None` if `name` is not a topic key.
@@ -353,12 +354,12 @@ mod tests {
         Topic {
             name: "t".into(),
             id: TopicId(9),
-            partitions: vec![Assignment::initial(vec![NODE], &SortedMap::new())],
+            partitions: vec![Assignment::initial(vec![NODE], &BTreeMap::new())],
             configs: config_map(configs),
         }
     }
 
-    fn config_map(pairs: &[(&str, &str)]) -> SortedMap<String, String> {
+    fn config_map(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {
         pairs.iter().map(|&(name, value)| (name.to_owned(), value.to_owned())).collect()
     }
 

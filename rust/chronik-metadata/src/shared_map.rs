@@ -251,8 +251,8 @@ fn tree_without_key<K: Ord + Clone + Borrow<Q>, V: Clone, Q: Ord + ?Sized>(
 #[cfg(test)]
 mod tests {
     use std::cell::Cell;
+    use std::collections::BTreeMap;
 
-    use chronik_sorted::SortedMap;
     use proptest::prelude::*;
 
     use super::*;
@@ -272,7 +272,7 @@ mod tests {
             copy_at in 0usize..120,
             first in 0u8..48,
         ) {
-            let (mut map, mut model) = (SharedMap::default(), SortedMap::new());
+            let (mut map, mut model) = (SharedMap::default(), BTreeMap::new());
             let (mut copy, mut copied_model) = (map.clone(), model.clone());
             for (step, (key, value)) in changes.into_iter().enumerate() {
                 if step == copy_at {

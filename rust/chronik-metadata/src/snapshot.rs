@@ -3,10 +3,10 @@
 //! Equal states produce identical bytes, because all maps are ordered. Derived data, such as indexes and
 //! counts, is omitted and recomputed on decoding, so it cannot be inconsistent with the rest of the snapshot.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::codec::DecodeError;
 use chronik_wire::coded::{self, Coded, coded_struct};
 use chronik_wire::level::Level;
@@ -47,11 +47,11 @@ const SNAPSHOT_VERSION_WITH_DELETIONS: u8 = 13;
 const SNAPSHOT_VERSION_WITH_LOSSES: u8 = 14;
 
 /// Advertised addresses by broker and listener name.
-type Listeners = SortedMap<NodeId, SortedMap<String, Endpoint>>;
+type Listeners = BTreeMap<NodeId, BTreeMap<String, Endpoint>>;
 /// Credentials by user and mechanism.
-type Credentials = SortedMap<(String, ScramMechanism), ScramCredential>;
+type Credentials = BTreeMap<(String, ScramMechanism), ScramCredential>;
 /// Delegation tokens by id.
-type Tokens = SortedMap<String, DelegationToken>;
+type Tokens = BTreeMap<String, DelegationToken>;
 
 /// Encodes the controller's state as a snapshot.
 pub(crate) fn encode(image: &MetaImage, cursor: u64, replies: Vec<(CommandId, CommandReply)>) -> Vec<u8> {
@@ -122,13 +122,13 @@ struct Level2Fields {
     level: Level,
     /// The records of the replicas that partitions lost to broker removals, by topic and partition index.
     /// Partitions without such records are omitted.
-    displaced: SortedMap<TopicId, SortedMap<u32, Vec<DisplacedReplica>>>,
+    displaced: BTreeMap<TopicId, BTreeMap<u32, Vec<DisplacedReplica>>>,
 }
-coded_struct!(Level2Fields { level: Level, displaced: SortedMap<TopicId, SortedMap<u32, Vec<DisplacedReplica>>> });
+coded_struct!(Level2Fields { level: Level, displaced: BTreeMap<TopicId, BTreeMap<u32, Vec<DisplacedReplica>>> });
 
 impl Level2Fields {
     fn from_image(image: &MetaImage) -> Self {
-        let mut displaced = SortedMap::<_, SortedMap<_, _>>::new();
+        let mut displaced = BTreeMap::<_, BTreeMap<_, _>>::new();
         for topic in image.topics() {
             for (index, assignment) in
                 (0..).zip(&topic.partitions).filter(|(_, partition)| !partition.displaced.is_empty())
@@ -172,7 +172,7 @@ pub(crate) fn decode(bytes: &Bytes) -> Result<DecodedSnapshot, DecodeError> {
     let mut stored: BaseFields;
     let (mut listeners, mut credentials, mut tokens) = (Listeners::new(), Credentials::new(), Tokens::new());
     let (mut level_2, mut policy) = (None, ClusterPolicy::default());
-    let mut deletions = SortedMap::<String, PendingDeletion>::new();
+    let mut deletions = BTreeMap::<String, PendingDeletion>::new();
     let mut losses = Losses::default();
     match version {
         SNAPSHOT_VERSION_WITH_LOSSES => {
@@ -239,7 +239,7 @@ pub(crate) fn decode(bytes: &Bytes) -> Result<DecodedSnapshot, DecodeError> {
         _ => stored = coded::decode_versioned(bytes, SNAPSHOT_VERSION, label, bytes_max)?,
     }
     if version == SNAPSHOT_VERSION_WITH_LISTENERS && listeners.is_empty()
-        || listeners.values().any(SortedMap::is_empty)
+        || listeners.values().any(BTreeMap::is_empty)
     {
         return Err(DecodeError::inconsistent("a broker has an empty set of named listeners"));
     }
@@ -275,10 +275,10 @@ struct BaseFields {
     next_producer_id: i64,
     cursor: u64,
     brokers: Vec<BrokerRegistration>,
-    broker_configs: SortedMap<Option<NodeId>, SortedMap<String, String>>,
-    group_configs: SortedMap<String, SortedMap<String, String>>,
+    broker_configs: BTreeMap<Option<NodeId>, BTreeMap<String, String>>,
+    group_configs: BTreeMap<String, BTreeMap<String, String>>,
     topics: Vec<Topic>,
-    quorum: SortedMap<NodeId, QuorumMember>,
+    quorum: BTreeMap<NodeId, QuorumMember>,
     draining: Vec<NodeId>,
     quotas: Quotas,
     acls: Vec<Acl>,
@@ -290,10 +290,10 @@ coded_struct!(BaseFields {
     next_producer_id: i64,
     cursor: u64,
     brokers: Vec<BrokerRegistration>,
-    broker_configs: SortedMap<Option<NodeId>, SortedMap<String, String>>,
-    group_configs: SortedMap<String, SortedMap<String, String>>,
+    broker_configs: BTreeMap<Option<NodeId>, BTreeMap<String, String>>,
+    group_configs: BTreeMap<String, BTreeMap<String, String>>,
     topics: Vec<Topic>,
-    quorum: SortedMap<NodeId, QuorumMember>,
+    quorum: BTreeMap<NodeId, QuorumMember>,
     draining: Vec<NodeId>,
     quotas: Quotas,
     acls: Vec<Acl>,
@@ -358,7 +358,7 @@ impl BaseFields {
         if !self.draining.is_sorted_by(|a, b| a < b) {
             return Err(DecodeError::inconsistent("draining brokers are not in ascending order"));
         }
-        let draining: SortedSet<NodeId> = self.draining.into_iter().collect();
+        let draining: BTreeSet<NodeId> = self.draining.into_iter().collect();
         image.restore_quorum(self.quorum, draining);
         if !self.acls.is_sorted_by(|a, b| a < b) {
             return Err(DecodeError::inconsistent("access control entries are not in ascending order"));

@@ -320,7 +320,7 @@ fn describe<'a>(statuses: impl Iterator<Item = &'a (NodeId, SurveyStatus)>) -> S
 
 #[cfg(test)]
 mod tests {
-    use chronik_sorted::SortedMap;
+    use std::collections::BTreeMap;
 
     use super::SurveyStatus::{Down, Failed, Unknown};
     use super::*;
@@ -356,7 +356,7 @@ mod tests {
     fn plan_with(statuses: &[SurveyStatus], alternatives: &Alternatives) -> Result<ElectionPlan, ErrorCode> {
         let statuses: Vec<_> = (1..).map(NodeId).zip(statuses.iter().cloned()).collect();
         let assignment =
-            Assignment::initial(statuses.iter().map(|(node, _)| *node).collect(), &SortedMap::new());
+            Assignment::initial(statuses.iter().map(|(node, _)| *node).collect(), &BTreeMap::new());
         plan(&assignment, &statuses, alternatives).map_err(|error| error.code)
     }
 

@@ -1,12 +1,13 @@
 //! Tests which changes to partition counts, quotas, ACLs, SCRAM credentials and delegation tokens the
 //! controller accepts, and that snapshots preserve them.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use chronik_metadata::{
     Acl, AclFilter, Action, AlterQuotas, AlterScramCredentials, BrokerRegistration, Controller,
     CreateDelegationToken, CreatePartitions, DelegationToken, ItemError, MorePartitions, NewTopic,
     QuotaChange, QuotaEntity, QuotaEntityKind, QuotaValue, ReplyBody, ScramCredential, acl_kinds,
 };
-use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::NodeId;
 
@@ -48,7 +49,7 @@ fn new_partitions_inherit_replication_factor_and_existing_ones_are_unchanged() {
     let after = &image.topic("t").expect("the topic exists").partitions;
     assert_eq!((after.len(), &after[..2], image.partition_count()), (5, &before[..], 5));
     assert!(after.iter().all(|partition| partition.replicas.len() == 2));
-    let leaders: chronik_sorted::SortedSet<_> = after.iter().map(|partition| partition.designated).collect();
+    let leaders: std::collections::BTreeSet<_> = after.iter().map(|partition| partition.designated).collect();
     assert_eq!(leaders.len(), 3, "leaders must be assigned round-robin: {after:?}");
 }
 
@@ -273,11 +274,11 @@ fn new_topics_and_partitions_use_every_rack_before_reusing_one() {
     for topic in image.topics() {
         assert_eq!(topic.partitions.len(), 17);
         for partition in &topic.partitions {
-            let used: SortedSet<&str> = partition.replicas.iter().map(rack_of).collect();
+            let used: BTreeSet<&str> = partition.replicas.iter().map(rack_of).collect();
             assert_eq!(used.len(), 3, "{:?}", partition.replicas);
         }
     }
-    let mut leaders = SortedMap::new();
+    let mut leaders = BTreeMap::new();
     for partition in image.topics().flat_map(|topic| &topic.partitions) {
         *leaders.entry(partition.designated).or_insert(0) += 1;
     }

@@ -1,10 +1,11 @@
 //! Property tests of the replica planner. On small clusters, its plans are compared with an exhaustive search.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use chronik_metadata::limits;
 use chronik_metadata::planner::{
     Move, Nodes, Partition, PlanError, plan_growth, plan_rebalance, plan_resize,
 };
-use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::types::{NodeId, PartitionIndex};
 use proptest::prelude::*;
 use proptest::sample::subsequence;
@@ -55,7 +56,7 @@ fn copies(moves: &[Move]) -> usize {
 
 /// Returns the sum of the squared frequencies of the items, which is lowest if they are equally frequent.
 fn skew<T: Ord>(items: impl IntoIterator<Item = T>) -> usize {
-    let mut counts = SortedMap::new();
+    let mut counts = BTreeMap::new();
     items.into_iter().for_each(|item| *counts.entry(item).or_insert(0) += 1);
     counts.values().map(|count| count * count).sum()
 }
@@ -77,7 +78,7 @@ fn best_spreads(nodes: &Nodes, count: usize) -> Vec<Vec<NodeId>> {
 /// Tries every combination of the options, given with the current nodes of each partition. Returns the lowest
 /// skew and the fewest changes that achieve it.
 fn search<'a>(partitions: impl Iterator<Item = (&'a [NodeId], Vec<Vec<NodeId>>)>) -> (usize, usize) {
-    let mut outcomes = SortedMap::from([(Vec::new(), 0)]);
+    let mut outcomes = BTreeMap::from([(Vec::new(), 0)]);
     for (current, options) in partitions {
         for (placed, changes) in std::mem::take(&mut outcomes) {
             for option in &options {
@@ -96,7 +97,7 @@ fn search<'a>(partitions: impl Iterator<Item = (&'a [NodeId], Vec<Vec<NodeId>>)>
 fn assert_even(nodes: &Nodes, partitions: &[Partition]) {
     for counted in [usize::MAX, 1] {
         let replicas = || partitions.iter().flat_map(|partition| partition.replicas.iter().take(counted));
-        let counts: SortedSet<_> =
+        let counts: BTreeSet<_> =
             nodes.keys().map(|node| replicas().filter(|id| *id == node).count()).collect();
         assert!(counts.last().unwrap() - counts.first().unwrap() <= 1, "{counts:?}");
     }
@@ -164,7 +165,7 @@ proptest! {
         let factor = factor.min(nodes.len());
         before.iter_mut().for_each(|old| old.replication_factor = factor);
         let all = [before.clone(), round_robin("other", 3, 9, 9)].concat();
-        let moves = plan_resize(&nodes, &all, &SortedSet::from(["t".to_owned()])).unwrap();
+        let moves = plan_resize(&nodes, &all, &BTreeSet::from(["t".to_owned()])).unwrap();
         prop_assert!(moves.iter().all(|planned| planned.partition.topic == "t"));
         for (old, new) in before.iter().zip(apply(&before, &moves)) {
             let usable = old.replicas.iter().filter(|node| nodes.contains_key(node)).count();
@@ -182,7 +183,7 @@ fn a_resize_prefers_other_racks_and_then_nodes_with_few_replicas() {
     let resize = |replicas: &[i32]| {
         let resized = Partition { replication_factor: 2, ..partition("t", 0, replicas.to_vec()) };
         let partitions = [resized, partition("other", 0, [2]), partition("other", 1, [3, 2])];
-        plan_resize(&nodes, &partitions, &SortedSet::from(["t".to_owned()])).unwrap().remove(0).target
+        plan_resize(&nodes, &partitions, &BTreeSet::from(["t".to_owned()])).unwrap().remove(0).target
     };
     assert_eq!(resize(&[0]), [NodeId(0), NodeId(3)]);
     assert_eq!(resize(&[0, 1, 2, 3]), [NodeId(0), NodeId(3)]);

@@ -1,12 +1,13 @@
 //! Tests the controller's replies to topic, configuration and broker commands: the Kafka error code of each
 //! rejection, and the state after each success.
 
+use std::collections::BTreeSet;
+
 use chronik_metadata::{
     Action, AlterConfigs, BrokerListeners, ConfigChange, ConfigOp, ConfigOpKind, ConfigResource,
     ConfigSource, ConfigUpdate, Controller, CreateTopics, DeleteTopics, Endpoint, ItemError, NewTopic,
     ReplyBody, TopicDefaults, TopicRef, limits,
 };
-use chronik_sorted::SortedSet;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, Offset, PartitionIndex, TopicId};
@@ -166,9 +167,9 @@ fn leaders_of_many_small_topics_spread_over_all_live_brokers() {
         defaults,
     }));
     let image = fixture.controller.image();
-    let leaders: SortedSet<_> =
+    let leaders: BTreeSet<_> =
         image.topic("live").expect("created").partitions.iter().map(|p| p.designated).collect();
-    assert_eq!(leaders, SortedSet::from([NodeId(2)]), "a broker that is down must not be chosen as leader");
+    assert_eq!(leaders, BTreeSet::from([NodeId(2)]), "a broker that is down must not be chosen as leader");
 }
 
 #[test]

@@ -5,6 +5,7 @@
 //! 2. `start_broker` starts the broker's background tasks on each shard, which open the other replicas.
 //! 3. `open_listeners` starts accepting Kafka clients.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -14,7 +15,6 @@ use chronik_broker::{BrokerConfig, Interceptions, LocalFuture, NodeState, Produc
 use chronik_log::Disk;
 use chronik_metadata::Endpoint;
 use chronik_replica::{Faults, GateMode, HostConfig, MemoryBudget, MemoryUse, SyncMode};
-use chronik_sorted::SortedMap;
 use chronik_transport::connection::ClientMemory;
 use chronik_wire::level::Level;
 use chronik_wire::types::NodeId;
@@ -43,7 +43,7 @@ pub(crate) struct NodeSetup {
     pub(crate) voters: Vec<NodeId>,
     pub(crate) advertised: Endpoint,
     /// The advertised endpoints of the named listeners.
-    pub(crate) listeners: SortedMap<String, Endpoint>,
+    pub(crate) listeners: BTreeMap<String, Endpoint>,
     pub(crate) pinned: Option<Endpoint>,
     /// The TLS and SASL settings of the listeners.
     pub(crate) security: Arc<ClientSecurity>,
@@ -58,7 +58,7 @@ pub(crate) struct NodeSetup {
     pub(crate) min_level: Level,
     pub(crate) rack: Option<String>,
     /// The broker configuration, already validated against the catalogue.
-    pub(crate) config: SortedMap<String, String>,
+    pub(crate) config: BTreeMap<String, String>,
     pub(crate) fetch_from_followers: bool,
     pub(crate) gate_cap_ms: u64,
     pub(crate) gate: GateMode,
@@ -86,7 +86,7 @@ pub(crate) struct NodeSetup {
 impl NodeSetup {
     /// Sets the broker configuration. Its keys for follower fetches and the read gate override the
     /// corresponding options. The catalogue has already validated their values.
-    pub(crate) fn with_config(mut self, config: SortedMap<String, String>) -> NodeSetup {
+    pub(crate) fn with_config(mut self, config: BTreeMap<String, String>) -> NodeSetup {
         let value = |name: &str| config.get(name).map(String::as_str);
         if let Some(allowed) = value("chronik.fetch.from.followers").and_then(|text| text.parse().ok()) {
             self.fetch_from_followers = allowed;
@@ -356,14 +356,14 @@ mod tests {
             node: NodeId(1),
             voters: vec![NodeId(1)],
             advertised: Endpoint { host: "h".to_owned(), port: 1 },
-            listeners: SortedMap::new(),
+            listeners: BTreeMap::new(),
             pinned: None,
             security: Arc::default(),
             peer: None,
             contacts: Vec::new(),
             requests_admission: false,
             rack: None,
-            config: SortedMap::new(),
+            config: BTreeMap::new(),
             fetch_from_followers: true,
             gate_cap_ms: 5_000,
             gate: GateMode::On,

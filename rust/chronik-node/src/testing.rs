@@ -1,13 +1,13 @@
 //! Entry points for the tests of other crates, which run the I/O layer's protocols over any stream instead of
 //! a socket. Compiled only with the `testing` feature.
 
+use std::collections::BTreeMap;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use chronik_broker::{CloseReason, RequestClass};
-use chronik_sorted::SortedMap;
 use chronik_transport::connection::{ClientMemory, PerConnectionLimits, Service};
 use chronik_wire::frame::FrameLimits;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -75,6 +75,6 @@ where
 }
 
 /// Returns the `stats()` of a new node: every counter name with its initial value.
-pub fn initial_stats() -> SortedMap<String, u64> {
+pub fn initial_stats() -> BTreeMap<String, u64> {
     NodeCounters::default().snapshot()
 }

@@ -1,6 +1,7 @@
 //! Tests of clusters and servers with data directories, chiefly that acknowledged records survive a restart
 //! of all nodes.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::Duration;
@@ -9,7 +10,6 @@ use chronik_node::{
     Cluster, ClusterError, ClusterOptions, Durability, HostPort, NodeError, NodeId, NodeOptions, NodeServer,
     Transport,
 };
-use chronik_sorted::SortedMap;
 use chronik_wire::error_code::ErrorCode;
 
 use crate::support::{
@@ -29,7 +29,7 @@ fn start_with_data_dir(directory: &Path, durability: Durability, transport: Tran
 fn wiped_data_directory_stays_without_a_vote_after_cluster_restart() {
     let directory = tempfile::tempdir().unwrap();
     let cluster = start_with_data_dir(directory.path(), Durability::Fsync, Transport::InProcess);
-    cluster.create_topic("t", Some(1), Some(3), &SortedMap::new()).unwrap();
+    cluster.create_topic("t", Some(1), Some(3), &BTreeMap::new()).unwrap();
     for _ in 0..3 {
         produce_acked(&cluster, "t", b"x");
     }
@@ -60,7 +60,7 @@ fn records_in_data_directory_survive_cluster_restart() {
     ] {
         let directory = tempfile::tempdir().unwrap();
         let cluster = start_with_data_dir(directory.path(), durability, transport);
-        cluster.create_topic("t", Some(1), Some(3), &SortedMap::new()).unwrap();
+        cluster.create_topic("t", Some(1), Some(3), &BTreeMap::new()).unwrap();
         for number in 0..20 {
             assert_eq!(produce_acked(&cluster, "t", b"x"), number);
         }
@@ -93,7 +93,7 @@ fn records_in_data_directory_survive_cluster_restart() {
 fn pipelined_produces_share_disk_syncs() {
     let directory = tempfile::tempdir().unwrap();
     let cluster = start_with_data_dir(directory.path(), Durability::Fsync, Transport::InProcess);
-    cluster.create_topic("t", Some(1), Some(3), &SortedMap::new()).unwrap();
+    cluster.create_topic("t", Some(1), Some(3), &BTreeMap::new()).unwrap();
     let leader = cluster.leader("t", 0).unwrap();
     let before = cluster.node_stats(leader).unwrap()["disk_syncs"];
     let mut client = Client::connect_to_node(&cluster, leader);

@@ -175,7 +175,7 @@ impl Transport for &Host<'_> {
         timeout: Option<Duration>,
     ) -> Result<(i16, Bytes)> {
         let seconds = timeout.map(|timeout| timeout.as_secs_f64());
-        let bodies = BTreeMap::from_iter(request.bodies.clone());
+        let bodies = request.bodies.clone();
         let arguments = (node, request.api.name(), request.api as i16, bodies, seconds);
         let response = self.object.call_method1("call", arguments).and_then(|response| response.extract());
         response.map_err(|exception| self.to_error(exception))

@@ -14,7 +14,6 @@ use chronik_node::{
     AclEntry, CertificateFlaw, ClusterError, ClusterOptions, Durability, NewNode, NodeId, SyncDelay,
     Transport, Unsynced,
 };
-use chronik_sorted::SortedMap;
 use pyo3::prelude::*;
 
 use crate::engine::Engine;
@@ -198,7 +197,7 @@ impl Cluster {
             durability,
             transport,
             shards,
-            config: SortedMap::from_iter(config),
+            config,
             first_node_id,
             name,
             read_gate,
@@ -363,7 +362,7 @@ impl Cluster {
         config: BTreeMap<String, String>,
     ) -> PyResult<()> {
         self.call_on_worker(py, move |cluster| {
-            cluster.create_topic(&name, Some(partitions), replication_factor, &SortedMap::from_iter(config))
+            cluster.create_topic(&name, Some(partitions), replication_factor, &config)
         })
     }
 
@@ -491,7 +490,7 @@ impl Cluster {
         rates: BTreeMap<String, Option<f64>>,
     ) -> PyResult<()> {
         self.call_on_worker(py, move |cluster| {
-            cluster.set_quota(client_id.as_deref(), user.as_deref(), &SortedMap::from_iter(rates))
+            cluster.set_quota(client_id.as_deref(), user.as_deref(), &rates)
         })
     }
 
@@ -667,7 +666,7 @@ impl Cluster {
 
     /// Returns the node's counters by name.
     fn node_stats(&self, py: Python<'_>, node: i32) -> PyResult<BTreeMap<String, u64>> {
-        self.call_inline(py, |cluster| cluster.node_stats(NodeId(node))).map(BTreeMap::from_iter)
+        self.call_inline(py, |cluster| cluster.node_stats(NodeId(node)))
     }
 
     /// Returns the node's most recent log lines from `since_ms` on, oldest first.

@@ -6,7 +6,6 @@ use std::path::PathBuf;
 use chronik_node::ClusterError;
 use chronik_server::kafka::{listeners, variables};
 use chronik_server::test_cluster::{self, TestSettings, TestSettingsError};
-use chronik_sorted::SortedMap;
 use pyo3::prelude::*;
 
 use crate::error::BindingError;
@@ -32,9 +31,8 @@ pub(crate) fn translate_settings(
     listener: &str,
     volumes: BTreeMap<PathBuf, PathBuf>,
 ) -> PyResult<(Strings, Strings, Strings, Vec<String>)> {
-    match test_cluster::translate(&given, listener, &SortedMap::from_iter(volumes)) {
+    match test_cluster::translate(&given, listener, &volumes) {
         Ok(TestSettings { config, ignored, spellings, warnings }) => {
-            let [config, ignored, spellings] = [config, ignored, spellings].map(Strings::from_iter);
             Ok((config, ignored, spellings, warnings))
         }
         Err(TestSettingsError::Invalid(message)) => Err(invalid(message).into()),
@@ -45,7 +43,7 @@ pub(crate) fn translate_settings(
 /// Returns the listeners for clients in the setting `key`.
 #[pyfunction]
 pub(crate) fn parse_listeners(config: Strings, key: &str) -> PyResult<Vec<Listener>> {
-    let parsed = listeners::parse(&SortedMap::from_iter(config), key).map_err(invalid)?.into_iter();
+    let parsed = listeners::parse(&config, key).map_err(invalid)?.into_iter();
     Ok(parsed.map(|found| (found.name, found.host, found.port, found.protocol.to_string())).collect())
 }
 

@@ -13,6 +13,7 @@
 //!
 //! Each step derives its changes from the current files, so an interrupted recovery is simply run again.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use chronik_broker::stored::{
@@ -29,7 +30,6 @@ use chronik_log::{
 };
 use chronik_metadata::{MetaImage, UNCONFIRMED_ACLS};
 use chronik_replica::{MemberId, OfflineReplica, StateMachine};
-use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::batch::BatchBuilder;
 use chronik_wire::level::Level;
 use chronik_wire::types::{DirectoryId, NodeId, Offset, PartitionIndex, PartitionKey, TopicId};
@@ -68,8 +68,8 @@ pub(crate) fn found_cluster(
         inventory,
         cluster,
         commits: PreparedCommits::default(),
-        ends: SortedMap::new(),
-        groups: SortedSet::new(),
+        ends: BTreeMap::new(),
+        groups: BTreeSet::new(),
         newest_record_ms: None,
         report,
     };
@@ -113,9 +113,9 @@ struct Recovery<'a> {
     cluster: &'a NewCluster,
     commits: PreparedCommits,
     /// The end offsets of the partitions that are done.
-    ends: SortedMap<PartitionKey, Offset>,
+    ends: BTreeMap<PartitionKey, Offset>,
     /// The groups that have committed offsets.
-    groups: SortedSet<Arc<str>>,
+    groups: BTreeSet<Arc<str>>,
     /// The largest timestamp of the partitions that are done, unless it lies in the future.
     newest_record_ms: Option<i64>,
     report: String,
@@ -211,7 +211,7 @@ impl Recovery<'_> {
     /// Protects the directories of replaced replicas, which the node would delete at its start. They may now hold the
     /// only copy of some records.
     fn keep_unused_replicas(&mut self) -> Result<(), LogError> {
-        let partitions: SortedMap<_, _> =
+        let partitions: BTreeMap<_, _> =
             self.inventory.partitions.iter().map(|partition| (partition.key, partition)).collect();
         for dir in self.disk.list_dirs()? {
             if let Some(partition) = partition_of_directory(&dir).and_then(|(key, _)| partitions.get(&key))
@@ -246,7 +246,7 @@ impl Recovery<'_> {
     }
 
     fn report_rewinds(&mut self, rewinds: Vec<(Arc<str>, CoordinatorRecord)>) -> Vec<CoordinatorRecord> {
-        let (groups, records): (SortedSet<_>, _) = rewinds.into_iter().unzip();
+        let (groups, records): (BTreeSet<_>, _) = rewinds.into_iter().unzip();
         for group in groups {
             self.report +=
                 &format!("Group {group:?} had consumed lost records, and continues at the end offset.\n");
@@ -259,7 +259,7 @@ impl Recovery<'_> {
         let NewCluster { cluster_id, directory, .. } = self.cluster;
         let replicas =
             self.inventory.partitions.iter().map(|partition| (partition.key, partition.generation));
-        let generations: SortedMap<_, _> = replicas.chain([(PartitionKey::META, 0)]).collect();
+        let generations: BTreeMap<_, _> = replicas.chain([(PartitionKey::META, 0)]).collect();
         let mut image =
             self.inventory.image.for_new_cluster(cluster_id, node, *directory, |key| generations[&key]);
         image.add_retention_pause(stopped_ms.unwrap_or(self.cluster.now_ms)..self.cluster.now_ms);

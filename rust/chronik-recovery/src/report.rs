@@ -1,8 +1,9 @@
 //! Describes for the operator what a node's data holds, and what may have been lost.
 
+use std::collections::BTreeSet;
+
 use chronik_broker::stored::InternalTopic;
 use chronik_metadata::Topic;
-use chronik_sorted::SortedSet;
 use chronik_wire::types::NodeId;
 
 use crate::choice::Choice;
@@ -37,7 +38,7 @@ impl Inventory {
     }
 
     fn describe_losses(&self) -> String {
-        let internal: SortedSet<_> = self
+        let internal: BTreeSet<_> = self
             .incomplete_partitions()
             .filter_map(|partition| describe_internal_loss(&partition.topic))
             .collect();

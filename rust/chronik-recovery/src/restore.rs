@@ -1,11 +1,11 @@
 //! Prepares a disk for a restore, and verifies a backup or makes a new cluster from it.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::Read;
 use std::sync::Arc;
 
 use chronik_broker::stored::partition_of_directory;
 use chronik_log::{Disk, DiskFile, MemDisk, recovery_marker};
-use chronik_sorted::{SortedMap, SortedSet};
 
 use crate::archive::{BackupReader, Item};
 use crate::error::RecoveryError;
@@ -45,7 +45,7 @@ pub fn restore(
 ) -> Result<String, RecoveryError> {
     progress.begin("extracting", backup.header().data_bytes);
     let (mut inventory, next) = extract_metadata(&mut backup, &**disk, progress)?;
-    let mut targets = SortedMap::new();
+    let mut targets = BTreeMap::new();
     for partition in &mut inventory.partitions {
         let stored = partition.directory();
         if cluster.node != inventory.node {
@@ -90,7 +90,7 @@ pub fn verify_backup(
 ) -> Result<Option<String>, RecoveryError> {
     progress.begin("verifying", backup.header().data_bytes);
     let (mut inventory, mut next) = extract_metadata(&mut backup, &MemDisk::new(), progress)?;
-    let mut missing: SortedSet<_> =
+    let mut missing: BTreeSet<_> =
         inventory.partitions.iter().map(|partition| partition.directory()).collect();
     while let Some(item) = next {
         if let Item::File { dir, .. } = item {
@@ -128,7 +128,7 @@ fn extract(
     progress: &Progress,
 ) -> Result<Option<Item>, RecoveryError> {
     let mut file: Option<Arc<dyn DiskFile>> = None;
-    let mut dirs = SortedSet::new();
+    let mut dirs = BTreeSet::new();
     while let Some(item) = &next {
         match item {
             Item::File { dir, name } => {

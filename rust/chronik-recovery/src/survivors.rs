@@ -3,6 +3,7 @@
 //!
 //! Replicas that the metadata no longer assigns are compared too, because their logs are from the same Raft group.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use chronik_broker::stored::{directory_of_partition, partition_of_directory, read_labels, read_metadata};
@@ -15,7 +16,6 @@ use chronik_log::{
 use chronik_metadata::limits::UNCLEAN_ELECTION_TERM_GAP;
 use chronik_metadata::{Member, MetaImage};
 use chronik_replica::MemberId;
-use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::types::{DirectoryId, NodeId, Offset, PartitionKey};
 
 use crate::choice::{Candidate, Choice, describe_lost_offsets};
@@ -51,7 +51,7 @@ pub(crate) struct Survivor {
     /// The report of a recovery in place that was interrupted.
     pub(crate) unfinished_report: Option<String>,
     /// The generations of its replica directories.
-    pub(crate) replicas: SortedMap<PartitionKey, Vec<u32>>,
+    pub(crate) replicas: BTreeMap<PartitionKey, Vec<u32>>,
 }
 
 /// The result of a metadata log.
@@ -73,7 +73,7 @@ pub struct Survivors {
     /// The offsets of the metadata log that no survivor can supply.
     pub(crate) lost_metadata: Option<String>,
     /// The topics whose directories know more than the metadata log.
-    pub(crate) labelled: SortedSet<Arc<str>>,
+    pub(crate) labelled: BTreeSet<Arc<str>>,
     /// What the new cluster will hold. Its node is that of the first survivor.
     pub(crate) inventory: Inventory,
     /// The origin of each partition of `inventory`.
@@ -229,7 +229,7 @@ impl Survivor {
             Err(cause) => Err(cause),
         };
         let uncut_metadata_files = capture_uncut_metadata(&disk)?;
-        let (unfinished_report, replicas) = (recovery_marker::read(&disk)?, SortedMap::new());
+        let (unfinished_report, replicas) = (recovery_marker::read(&disk)?, BTreeMap::new());
         let mut survivor = Survivor {
             name,
             disk,

@@ -4,10 +4,11 @@
 //! times. It may not know an open transaction, which would then block `read_committed` consumers permanently, or it
 //! may apply its decision to the producer's next transaction.
 
+use std::collections::BTreeMap;
+
 use chronik_coordinator::transactions::{Transaction, TransactionStatus, TransactionsState};
 use chronik_log::{LogError, PartitionLog};
 use chronik_replica::{OfflineReplica, ProducerState};
-use chronik_sorted::SortedMap;
 use chronik_wire::batch::{BatchBuilder, BatchHeader, ControlMarker};
 use chronik_wire::types::Offset;
 
@@ -16,7 +17,7 @@ use crate::logs::find_batch;
 
 /// The transactions whose commit was decided but not yet written to all their partitions, by producer id.
 #[derive(Debug, Default)]
-pub(crate) struct PreparedCommits(SortedMap<i64, Transaction>);
+pub(crate) struct PreparedCommits(BTreeMap<i64, Transaction>);
 
 impl PreparedCommits {
     /// Adds the prepared commits of one coordinator.

@@ -1,7 +1,8 @@
 //! Merges the metadata and the rule set of a request with the defaults and overrides of the configuration.
 
+use std::collections::BTreeSet;
+
 use chronik_coordinator::registry::{Metadata, RuleSet};
-use chronik_sorted::SortedSet;
 use serde_json::{Map, Value};
 
 /// Merges metadata. Later layers take precedence. Returns `None` if the result is empty.
@@ -23,7 +24,7 @@ pub(crate) fn merge_rule_sets<const N: usize>(layers: [Option<&RuleSet>; N]) -> 
         for (field, value) in serde_json::from_str::<Map<String, Value>>(layer.0.get()).unwrap_or_default() {
             match (merged.get_mut(&field), value) {
                 (Some(Value::Array(rules)), Value::Array(later)) => {
-                    let names: SortedSet<_> = later.iter().filter_map(rule_name).collect();
+                    let names: BTreeSet<_> = later.iter().filter_map(rule_name).collect();
                     rules.retain(|rule| rule_name(rule).is_none_or(|name| !names.contains(name)));
                     rules.extend(later);
                 }

@@ -1,10 +1,11 @@
 //! Parses and validates request bodies. Unknown fields are ignored, and `null` is the same as an absent field.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use chronik_coordinator::registry::{
     AssociationKey, AssociationType, Config, Metadata, Mode, Reference, RegistryError, RuleSet, SchemaType,
     code, names,
 };
-use chronik_sorted::{SortedMap, SortedSet};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
@@ -60,9 +61,9 @@ struct SchemaJson {
 #[derive(Deserialize)]
 #[serde(expecting = "an object")]
 struct MetadataJson {
-    tags: Option<SortedMap<String, SortedSet<String>>>,
-    properties: Option<SortedMap<String, String>>,
-    sensitive: Option<SortedSet<String>>,
+    tags: Option<BTreeMap<String, BTreeSet<String>>>,
+    properties: Option<BTreeMap<String, String>>,
+    sensitive: Option<BTreeSet<String>>,
 }
 
 #[derive(Deserialize)]

@@ -4,7 +4,8 @@
 //! of thousands of unused groups would take CPU time from the few groups that clients are waiting for. Idle
 //! replicas therefore skip ticks while many replicas are awake, which slows down their Raft timers.
 
-use chronik_sorted::SortedMap;
+use std::collections::BTreeMap;
+
 use chronik_wire::types::PartitionKey;
 
 use crate::config::HostConfig;
@@ -12,7 +13,7 @@ use crate::limits;
 
 /// The replicas that need ticks, each with the number of ticks to skip before it receives the next one.
 #[derive(Debug, Default)]
-pub(crate) struct AwakeReplicas(SortedMap<PartitionKey, usize>);
+pub(crate) struct AwakeReplicas(BTreeMap<PartitionKey, usize>);
 
 impl AwakeReplicas {
     pub(crate) fn is_empty(&self) -> bool {

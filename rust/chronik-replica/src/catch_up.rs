@@ -30,9 +30,9 @@
 //!
 //! Tests: `tests/catch_up.rs`.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::types::{NodeId, PartitionKey};
 
 use crate::limits;
@@ -86,8 +86,8 @@ impl ReadBudget {
 #[derive(Debug)]
 pub(crate) struct CatchUp {
     bytes_max: usize,
-    slots: SortedMap<LaggingFollower, CatchUpSlot>,
-    waiting: SortedSet<LaggingFollower>,
+    slots: BTreeMap<LaggingFollower, CatchUpSlot>,
+    waiting: BTreeSet<LaggingFollower>,
     /// Where the round-robin search for the next waiting follower starts: the follower that was last granted
     /// a slot or prioritized.
     cursor: Option<LaggingFollower>,
@@ -95,7 +95,7 @@ pub(crate) struct CatchUp {
 
 impl CatchUp {
     pub(crate) fn new(bytes_max: usize) -> CatchUp {
-        CatchUp { bytes_max, slots: SortedMap::new(), waiting: SortedSet::new(), cursor: None }
+        CatchUp { bytes_max, slots: BTreeMap::new(), waiting: BTreeSet::new(), cursor: None }
     }
 
     /// Whether the leader may read entries from disk for this follower now. A follower with a slot may,

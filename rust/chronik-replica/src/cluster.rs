@@ -1,6 +1,7 @@
 //! What the replicas of a node know about the other nodes. The broker maintains it.
 
-use chronik_sorted::SortedSet;
+use std::collections::BTreeSet;
+
 use chronik_wire::types::{LeaderEpoch, NodeId, PartitionKey};
 use parking_lot::RwLock;
 
@@ -9,7 +10,7 @@ use parking_lot::RwLock;
 ///
 /// A node has one such set. Its cluster view writes it, and the read gate and the replicas of all shards read it.
 #[derive(Debug, Default)]
-pub struct LiveNodes(RwLock<SortedSet<NodeId>>);
+pub struct LiveNodes(RwLock<BTreeSet<NodeId>>);
 
 impl LiveNodes {
     pub fn contains(&self, node: NodeId) -> bool {

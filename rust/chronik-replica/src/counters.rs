@@ -4,9 +4,8 @@
 //! The counters are shared by all shards of a node and only increase. They never influence the behaviour of a
 //! replica.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-
-use chronik_sorted::SortedMap;
 
 /// A monotonic counter that can be shared between threads.
 #[derive(Debug, Default)]
@@ -36,8 +35,8 @@ macro_rules! counters {
 
         impl ReplicaCounters {
             /// Returns the value of every counter, by name.
-            pub fn to_map(&self) -> SortedMap<String, u64> {
-                SortedMap::from([$((stringify!($name).to_owned(), self.$name.get()),)*])
+            pub fn to_map(&self) -> BTreeMap<String, u64> {
+                BTreeMap::from([$((stringify!($name).to_owned(), self.$name.get()),)*])
             }
         }
     };

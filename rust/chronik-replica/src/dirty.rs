@@ -1,9 +1,9 @@
 //! Tracks the replicas of a host that have pending work, and selects them round-robin when there are too many
 //! for one turn.
 
+use std::collections::BTreeSet;
 use std::ops::Bound;
 
-use chronik_sorted::SortedSet;
 use chronik_wire::types::PartitionKey;
 
 use crate::limits;
@@ -11,7 +11,7 @@ use crate::limits;
 /// The replicas that are waiting for a turn.
 #[derive(Debug)]
 pub(crate) struct DirtyReplicas {
-    keys: SortedSet<PartitionKey>,
+    keys: BTreeSet<PartitionKey>,
     /// The last replica selected for a turn that could not process all dirty replicas. The next turn
     /// continues after it.
     last_taken: PartitionKey,
@@ -21,7 +21,7 @@ pub(crate) struct DirtyReplicas {
 
 impl DirtyReplicas {
     pub(crate) fn new() -> DirtyReplicas {
-        DirtyReplicas { keys: SortedSet::new(), last_taken: PartitionKey::META, backlog_turns: 0 }
+        DirtyReplicas { keys: BTreeSet::new(), last_taken: PartitionKey::META, backlog_turns: 0 }
     }
 
     pub(crate) fn is_empty(&self) -> bool {

@@ -9,12 +9,12 @@
 //! responds again. Nodes exchange their latencies in heartbeats. A stalled disk gives way only to much faster ones (see
 //! `replica/disk_handover`), so leadership does not circulate when all disks are slow.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 
 use chronik_log::ColdBytes;
-use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::types::NodeId;
 use parking_lot::Mutex;
 
@@ -66,11 +66,11 @@ impl fmt::Display for DiskLatency {
 pub(crate) struct DiskStalls {
     pub(crate) is_stalled: bool,
     /// While this disk is stalled, the peers whose disks are not much faster.
-    as_slow: SortedSet<NodeId>,
+    as_slow: BTreeSet<NodeId>,
     /// The peers whose disks are stalled and much slower than this one.
-    pub(crate) stalled_peers: SortedSet<NodeId>,
+    pub(crate) stalled_peers: BTreeSet<NodeId>,
     /// While this disk is stalled, the peers that run but are behind a cut link. Their disks are assumed to work.
-    pub(crate) detoured_peers: SortedSet<NodeId>,
+    pub(crate) detoured_peers: BTreeSet<NodeId>,
 }
 
 impl DiskStalls {
@@ -99,8 +99,8 @@ struct MonitorState {
     peaks: (DiskLatency, DiskLatency),
     window_end_ms: u64,
     /// The latency in the last heartbeat of each live peer.
-    peers: SortedMap<NodeId, u64>,
-    detoured_peers: SortedSet<NodeId>,
+    peers: BTreeMap<NodeId, u64>,
+    detoured_peers: BTreeSet<NodeId>,
     /// The error of the last write that has to be retried, and when it failed.
     failed_write: Option<(String, u64)>,
 }
@@ -208,7 +208,7 @@ impl DiskMonitor {
     }
 
     /// Replaces the set of peers that this node reaches only through another node.
-    pub fn set_detoured_peers(&self, peers: SortedSet<NodeId>) {
+    pub fn set_detoured_peers(&self, peers: BTreeSet<NodeId>) {
         self.state.lock().detoured_peers = peers;
     }
 
@@ -233,7 +233,7 @@ impl DiskMonitor {
             is_stalled,
             as_slow: peers_where(&|peer_ms| is_stalled && !gives_way(own_ms, peer_ms)),
             stalled_peers: peers_where(&|peer_ms| gives_way(peer_ms, own_ms)),
-            detoured_peers: if is_stalled { state.detoured_peers.clone() } else { SortedSet::new() },
+            detoured_peers: if is_stalled { state.detoured_peers.clone() } else { BTreeSet::new() },
         }
     }
 }
@@ -321,7 +321,7 @@ mod tests {
         }
         let stalls = monitor.stalls();
         assert_eq!([2, 3, 4].map(|peer| stalls.is_outpaced_by(NodeId(peer))), [true, false, false]);
-        assert_eq!(stalls.stalled_peers, SortedSet::from([NodeId(4)]));
+        assert_eq!(stalls.stalled_peers, BTreeSet::from([NodeId(4)]));
     }
 
     #[test]

@@ -43,7 +43,7 @@ mod tests {
     use super::*;
     use chronik_wire::types::{PartitionIndex, TopicId};
 
-    use chronik_sorted::SortedSet;
+    use std::collections::BTreeSet;
 
     fn timeout_input(node: i32, term: u64, attempt: u64) -> TimeoutInput {
         let key = PartitionKey::new(TopicId(7), PartitionIndex(1));
@@ -52,7 +52,7 @@ mod tests {
 
     #[test]
     fn timeout_is_deterministic_and_covers_its_range() {
-        let mut seen = SortedSet::new();
+        let mut seen = BTreeSet::new();
         for node in 0..5 {
             for term in 0..20 {
                 for attempt in 0..5 {

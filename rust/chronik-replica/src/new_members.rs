@@ -5,8 +5,9 @@
 //! node. They are also counted per [`Lane`], because a throttled member can hold its slot for hours. Such a member
 //! has only one small append in flight, so the additional lanes cost little memory.
 
+use std::collections::BTreeMap;
+
 use chronik_mutants::{Mutant, is_injected};
-use chronik_sorted::SortedMap;
 use chronik_wire::types::{NodeId, PartitionKey};
 
 use crate::cluster::LiveNodes;
@@ -42,9 +43,9 @@ impl NewMember {
 /// The slots held by the new members that are catching up.
 #[derive(Debug, Default)]
 pub(crate) struct NewMemberSlots {
-    slots: SortedMap<(PartitionKey, NodeId), NewMember>,
+    slots: BTreeMap<(PartitionKey, NodeId), NewMember>,
     /// Per node, the earliest time for the next warning about reassignments that wait for it.
-    next_log_ms: SortedMap<NodeId, u64>,
+    next_log_ms: BTreeMap<NodeId, u64>,
 }
 
 impl NewMemberSlots {

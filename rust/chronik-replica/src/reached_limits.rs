@@ -1,9 +1,9 @@
 //! Counts and logs each time that a node rejects, drops or delays work because of a capacity limit, and tracks which
 //! limits still affect clients.
 
+use std::collections::BTreeMap;
 use std::fmt::Display;
 
-use chronik_sorted::SortedMap;
 use parking_lot::Mutex;
 
 /// How long a limit counts as reached after its last occurrence, at least.
@@ -83,7 +83,7 @@ struct Occurrences {
 /// The counts of `chronik_limit_reached_total`, which all threads of a node share.
 #[derive(Debug, Default)]
 pub struct ReachedLimits {
-    by_name: Mutex<SortedMap<&'static str, Occurrences>>,
+    by_name: Mutex<BTreeMap<&'static str, Occurrences>>,
 }
 
 impl ReachedLimits {
@@ -116,7 +116,7 @@ impl ReachedLimits {
     }
 
     /// Returns how often each limit was reached. Limits that were never reached are absent.
-    pub fn counts(&self) -> SortedMap<&'static str, u64> {
+    pub fn counts(&self) -> BTreeMap<&'static str, u64> {
         self.by_name.lock().iter().map(|(limit, occurrences)| (*limit, occurrences.count)).collect()
     }
 

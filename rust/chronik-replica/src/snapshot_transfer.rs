@@ -4,13 +4,13 @@
 //! The protocol is described in `replica/incoming_snapshot`.
 
 use std::cell::Cell;
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::rc::Rc;
 
 use bytes::{Bytes, BytesMut};
 use chronik_log::{Index, Snapshot};
 use chronik_mutants::{Mutant, is_injected};
-use chronik_sorted::SortedMap;
 
 use crate::limits;
 use crate::memory::{MemoryBudget, MemoryUse};
@@ -40,7 +40,7 @@ pub(crate) struct Reassembly {
     /// The contiguous bytes received so far, from the start of the snapshot.
     received: BytesMut,
     /// Chunks that arrived before an earlier one, by position.
-    out_of_order: SortedMap<usize, Bytes>,
+    out_of_order: BTreeMap<usize, Bytes>,
     /// Every chunk below this position has been requested.
     requested: usize,
 }
@@ -51,7 +51,7 @@ impl Reassembly {
             length,
             chunk_bytes: chunk_bytes.clamp(1, limits::SNAPSHOT_CHUNK_BYTES_MAX),
             received: BytesMut::with_capacity(length),
-            out_of_order: SortedMap::new(),
+            out_of_order: BTreeMap::new(),
             requested: 0,
         }
     }

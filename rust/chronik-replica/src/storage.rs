@@ -11,12 +11,12 @@
 //! from disk at a time.
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
 use chronik_log::disk::read_non_blocking;
 use chronik_log::{ColdBytes, Index, LogError, PartitionLog, ScrubFile, Term};
 use chronik_mutants::{Mutant, is_injected};
-use chronik_sorted::SortedMap;
 use raft::eraftpb::{Entry, HardState, Snapshot};
 use raft::{GetEntriesContext, RaftState, Storage, StorageError};
 
@@ -56,7 +56,7 @@ struct ColdReads {
     is_prefetching: bool,
     /// For each start index, how many non-blocking reads in a row found the entries missing from the page
     /// cache.
-    misses: SortedMap<u64, u32>,
+    misses: BTreeMap<u64, u32>,
 }
 
 impl LogStorage {

@@ -8,12 +8,11 @@
 //! Nodes are numbered from 1. Methods without a partition argument work on the partition [`KEY`].
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use chronik_log::{LogConfig, MemDisk, UnsyncedPolicy};
-use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::batch::{BatchBuilder, BatchHeader, EndTransaction};
 use chronik_wire::types::{NodeId, Offset, PartitionIndex, PartitionKey, TopicId};
 use parking_lot::Mutex;
@@ -37,11 +36,11 @@ pub struct Node {
     pub config: HostConfig,
     pub counters: Arc<ReplicaCounters>,
     /// The partitions whose replicas are opened when the node starts.
-    pub partitions: SortedMap<PartitionKey, TopicSettings>,
+    pub partitions: BTreeMap<PartitionKey, TopicSettings>,
     /// The node's member generation in each group that it joined later. Initial members have no entry.
-    pub generations: SortedMap<PartitionKey, u32>,
+    pub generations: BTreeMap<PartitionKey, u32>,
     /// The target membership of each group, which is set again when the replica is reopened.
-    pub targets: SortedMap<PartitionKey, Vec<TargetMember>>,
+    pub targets: BTreeMap<PartitionKey, Vec<TargetMember>>,
     /// While set, the node gets no ticks, turns or background work, and messages to it are lost.
     pub frozen: bool,
     /// Whether the node's votes and acknowledgements count toward a quorum. Applied when the node starts.
@@ -53,9 +52,9 @@ pub struct Node {
     pub hold_compactions: bool,
     /// While set, short log tasks (snapshots and segment removals) do not run.
     pub hold_snapshots: bool,
-    log_tasks: SortedMap<LogTaskKind, LogTask>,
+    log_tasks: BTreeMap<LogTaskKind, LogTask>,
     /// The leader changes that the host has reported, latest per partition.
-    leader_changes: SortedMap<PartitionKey, LeaderChange>,
+    leader_changes: BTreeMap<PartitionKey, LeaderChange>,
 }
 
 /// A message in transit, with its sender, recipient and partition.
@@ -80,15 +79,15 @@ pub type MessageFilter = Box<dyn Fn(&Envelope) -> bool>;
 /// A simulated cluster: its nodes, the network between them and the clock.
 pub struct World {
     pub now_ms: u64,
-    pub nodes: SortedMap<NodeId, Node>,
+    pub nodes: BTreeMap<NodeId, Node>,
     /// The links, as `(from, to)`, that drop every message.
-    pub cuts: SortedSet<(NodeId, NodeId)>,
+    pub cuts: BTreeSet<(NodeId, NodeId)>,
     /// The messages that matched `hold`, in the order in which they were sent.
     pub held: Vec<Envelope>,
     /// Messages that match this filter go to `held` instead of being delivered.
     pub hold: Option<MessageFilter>,
     /// Nodes that handle messages but get no ticks, as if their timers had stalled.
-    pub no_ticks: SortedSet<NodeId>,
+    pub no_ticks: BTreeSet<NodeId>,
     /// Randomly delayed messages, each with its delivery time in milliseconds.
     delayed: Vec<(u64, Envelope)>,
     pub delay_percent: u64,
@@ -103,7 +102,7 @@ pub struct World {
     pub journal: Option<Vec<(Delivery, Envelope)>>,
     random_state: u64,
     /// The announced leaders. Announcements reach all nodes immediately, even across cut links.
-    announced: Arc<Mutex<SortedMap<PartitionKey, LeaderChange>>>,
+    announced: Arc<Mutex<BTreeMap<PartitionKey, LeaderChange>>>,
     /// The messages in transit.
     pub queue: VecDeque<Envelope>,
 }
@@ -115,7 +114,7 @@ impl World {
     }
 
     pub fn with_config(count: i32, adjust: impl Fn(HostConfig) -> HostConfig) -> World {
-        let mut nodes = SortedMap::new();
+        let mut nodes = BTreeMap::new();
         for node in (1..=count).map(NodeId) {
             let config = adjust(HostConfig::for_test(node));
             nodes.insert(
@@ -125,27 +124,27 @@ impl World {
                     disk: MemDisk::new(),
                     config,
                     counters: Arc::new(ReplicaCounters::default()),
-                    partitions: SortedMap::new(),
-                    generations: SortedMap::new(),
-                    targets: SortedMap::new(),
+                    partitions: BTreeMap::new(),
+                    generations: BTreeMap::new(),
+                    targets: BTreeMap::new(),
                     frozen: false,
                     voter_status: VoterStatus::Voter,
                     hold_syncs: false,
                     sync_job: None,
                     hold_compactions: false,
                     hold_snapshots: false,
-                    log_tasks: SortedMap::new(),
-                    leader_changes: SortedMap::new(),
+                    log_tasks: BTreeMap::new(),
+                    leader_changes: BTreeMap::new(),
                 },
             );
         }
         let mut world = World {
             now_ms: 1_000,
             nodes,
-            cuts: SortedSet::new(),
+            cuts: BTreeSet::new(),
             held: Vec::new(),
             hold: None,
-            no_ticks: SortedSet::new(),
+            no_ticks: BTreeSet::new(),
             delayed: Vec::new(),
             delay_percent: 0,
             drop_percent: 0,
@@ -730,7 +729,7 @@ impl World {
         let mut aborted = self.host(node).aborted_transactions(KEY, from, end).unwrap();
         aborted.sort_by_key(|transaction| transaction.first_offset);
         let mut aborted = aborted.into_iter().peekable();
-        let mut ignored = SortedSet::new();
+        let mut ignored = BTreeSet::new();
         let mut batches = Vec::new();
         for batch in self.host(node).read(KEY, from, end, usize::MAX, true).unwrap() {
             let header = BatchHeader::parse(&batch).unwrap();

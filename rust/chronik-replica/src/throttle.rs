@@ -4,9 +4,9 @@
 //! token bucket that all its shards share. `replica/throttling` selects the followers to throttle, and
 //! `replica/raft_member/pacing` delays their entries.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::types::{NodeId, PartitionIndex, PartitionKey, TopicId};
 use parking_lot::Mutex;
 
@@ -18,7 +18,7 @@ pub enum ThrottledReplicas {
     /// Every replica.
     All,
     /// The replicas of these partitions on these nodes.
-    Listed(SortedSet<(PartitionIndex, NodeId)>),
+    Listed(BTreeSet<(PartitionIndex, NodeId)>),
 }
 
 impl ThrottledReplicas {
@@ -36,10 +36,10 @@ impl ThrottledReplicas {
 pub struct ThrottleRules {
     /// The limit on what this node's replicas in `leaders` send in total.
     pub leader_rate: Option<u64>,
-    pub leaders: SortedMap<TopicId, ThrottledReplicas>,
+    pub leaders: BTreeMap<TopicId, ThrottledReplicas>,
     /// For each other node, the limit on what this node sends to that node's replicas in `followers`.
-    pub follower_rates: SortedMap<NodeId, u64>,
-    pub followers: SortedMap<TopicId, ThrottledReplicas>,
+    pub follower_rates: BTreeMap<NodeId, u64>,
+    pub followers: BTreeMap<TopicId, ThrottledReplicas>,
 }
 
 /// The replication of one partition from this node to one follower.
@@ -56,7 +56,7 @@ impl ThrottleRules {
     /// Returns the limits that apply to a route, each with the node that it protects.
     fn rates_for(&self, route: Route) -> impl Iterator<Item = (NodeId, u64)> + use<> {
         let Route { key, leader, follower, .. } = route;
-        let limit = |topics: &SortedMap<TopicId, ThrottledReplicas>, node, rate: Option<u64>| {
+        let limit = |topics: &BTreeMap<TopicId, ThrottledReplicas>, node, rate: Option<u64>| {
             topics.get(&key.topic)?.contains(key.partition, node).then_some((node, rate?))
         };
         let follower_limit = limit(&self.followers, follower, self.follower_rates.get(&follower).copied());
@@ -87,7 +87,7 @@ impl Bucket {
 #[derive(Debug, Default)]
 struct ThrottleState {
     rules: ThrottleRules,
-    buckets: SortedMap<NodeId, Bucket>,
+    buckets: BTreeMap<NodeId, Bucket>,
 }
 
 /// The replication throttles of one node.

@@ -2,9 +2,9 @@
 //!
 //! A wake-up is never lost, because a waiter keeps the set of changed partitions until its watch takes them.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::types::PartitionKey;
 use indexmap::IndexMap;
 use parking_lot::Mutex;
@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 #[derive(Debug, Default)]
 pub(crate) struct Waiter {
     notify: tokio::sync::Notify,
-    changed: Mutex<SortedSet<PartitionKey>>,
+    changed: Mutex<BTreeSet<PartitionKey>>,
 }
 
 impl Waiter {
@@ -30,7 +30,7 @@ impl Waiter {
 /// The waiters that are parked on each partition, keyed by their memory address. The broker's limits on fetch
 /// sessions and on requests in flight bound their number.
 #[derive(Debug, Default)]
-pub(crate) struct ParkedWaiters(SortedMap<PartitionKey, IndexMap<usize, Arc<Waiter>>>);
+pub(crate) struct ParkedWaiters(BTreeMap<PartitionKey, IndexMap<usize, Arc<Waiter>>>);
 
 impl ParkedWaiters {
     /// Parks a waiter; parking it again has no effect.

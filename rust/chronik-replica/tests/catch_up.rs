@@ -2,10 +2,10 @@
 //! entries no faster than it responds, and all of them eventually receive the whole log.
 
 use std::cell::Cell;
+use std::collections::BTreeSet;
 
 use chronik_replica::testing::*;
 use chronik_replica::*;
-use chronik_sorted::SortedSet;
 use chronik_wire::types::{NodeId, Offset, PartitionKey};
 use raft::eraftpb::{Entry, MessageType};
 
@@ -58,7 +58,7 @@ fn wiped_followers_catch_up_a_few_at_a_time() {
     });
     for leader in [1, 2] {
         let from_leader = world.held.iter().filter(|envelope| envelope.from == NodeId(leader));
-        let catching_up: SortedSet<PartitionKey> = from_leader.map(|envelope| envelope.key).collect();
+        let catching_up: BTreeSet<PartitionKey> = from_leader.map(|envelope| envelope.key).collect();
         assert!((1..=limits::CATCH_UP_FOLLOWERS_MAX).contains(&catching_up.len()), "{catching_up:?}");
     }
     // A read at a waiting follower gives that follower the next free catch-up slot.

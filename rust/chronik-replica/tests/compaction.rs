@@ -1,13 +1,13 @@
 //! Tests compacted partitions. The group commits a compaction plan and each replica executes it on its own. A
 //! follower that is far behind downloads the compacted log from the leader.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::BytesMut;
 use chronik_log::{LogConfig, UnsyncedPolicy};
 use chronik_replica::testing::*;
 use chronik_replica::{Cleanup, CompactionRules, MemoryUse, ReadError, ReplicaMessage, TopicSettings};
-use chronik_sorted::SortedMap;
 use chronik_wire::batch::{BatchBuilder, BatchView};
 use chronik_wire::types::{NodeId, Offset};
 
@@ -78,8 +78,8 @@ fn records(world: &mut World, node: i32) -> Vec<(i64, String, Option<String>)> {
 }
 
 /// Returns the latest value of each key, as a consumer that reads the whole log at `node` would compute it.
-fn latest_values(world: &mut World, node: i32) -> SortedMap<String, String> {
-    let mut table = SortedMap::new();
+fn latest_values(world: &mut World, node: i32) -> BTreeMap<String, String> {
+    let mut table = BTreeMap::new();
     for (_, key, value) in records(world, node) {
         match value {
             Some(value) => table.insert(key, value),

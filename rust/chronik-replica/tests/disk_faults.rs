@@ -1,12 +1,12 @@
 //! Injects random disk faults into one node at a time, and checks that no acknowledged record is lost and
 //! that no read returns stale or wrong data.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use chronik_log::{BitFlip, DiskFault, FaultPlan, FileScope, LogConfig, LogError, UnsyncedPolicy};
 use chronik_replica::testing::*;
 use chronik_replica::*;
-use chronik_sorted::SortedMap;
 use chronik_wire::types::{NodeId, Offset};
 
 const FAULTS: [DiskFault; 6] = [
@@ -27,7 +27,7 @@ struct DiskFaultRun {
     sent: usize,
     pending_appends: Vec<(String, AppendReceiver)>,
     readers: Vec<(i32, Offset, GateReceiver)>,
-    acked: SortedMap<i64, String>,
+    acked: BTreeMap<i64, String>,
     /// The node that currently receives the faults.
     victim: Option<i32>,
     /// The node whose replica is out of service because the log is corrupt.
@@ -55,7 +55,7 @@ impl DiskFaultRun {
             sent: 0,
             pending_appends: Vec::new(),
             readers: Vec::new(),
-            acked: SortedMap::new(),
+            acked: BTreeMap::new(),
             victim: None,
             corrupt_node: None,
             is_victim_damaged: false,

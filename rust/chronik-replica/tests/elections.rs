@@ -1,8 +1,9 @@
 //! Tests that members whose pre-vote requests cross, as they often do among distant nodes, do not split the vote.
 
+use std::collections::BTreeSet;
+
 use chronik_replica::testing::*;
 use chronik_replica::*;
-use chronik_sorted::SortedSet;
 use chronik_wire::types::{NodeId, PartitionKey};
 
 /// The longest election timeout of the test configuration.
@@ -15,7 +16,7 @@ fn leader_after_crossing_pre_votes(world: &mut World, key: PartitionKey) -> Opti
     world.kill(2);
     world.hold = Some(Box::new(|_| true));
     world.run_ticks(TIMEOUT_TICKS_MAX);
-    let senders: SortedSet<NodeId> = world.held.iter().map(|envelope| envelope.from).collect();
+    let senders: BTreeSet<NodeId> = world.held.iter().map(|envelope| envelope.from).collect();
     assert_eq!(senders.len(), 3);
     world.release_held_messages();
     world.established_leader(key)

@@ -11,12 +11,12 @@
 //! - the last stable offset that readers see never decreases;
 //! - at the end no transaction is open, and every replica shows exactly the committed records.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use chronik_log::LogConfig;
 use chronik_replica::testing::*;
 use chronik_replica::*;
-use chronik_sorted::SortedMap;
 use chronik_wire::types::Offset;
 use tokio::sync::oneshot::error::TryRecvError;
 
@@ -279,7 +279,7 @@ impl Workload {
         let view = world.view(node);
         // Committed records that follow the start of an open transaction are not visible yet.
         let shown = view.log_start.0..view.last_stable_offset.0;
-        let mut seen = SortedMap::new();
+        let mut seen = BTreeMap::new();
         for value in world.committed_values(node) {
             let transaction: usize = value.split('-').nth(1).unwrap().parse().unwrap();
             let decided = self.transactions[transaction].commit;

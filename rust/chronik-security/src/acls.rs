@@ -4,13 +4,12 @@
 //! The rules are those of Kafka's StandardAuthorizer: a DENY ACL takes precedence over every ALLOW ACL, and
 //! an operation that no ACL allows is denied. If a resource has no ACLs at all, the caller decides.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::fmt;
 use std::net::IpAddr;
 
 use chronik_metadata::acl_kinds::{PREFIXED, WILDCARD};
 use chronik_metadata::{Acl, UNCONFIRMED_ACLS};
-use chronik_sorted::SortedSet;
 
 use crate::USER;
 use crate::address_range::AddressRange;
@@ -101,7 +100,7 @@ struct ResourceTypeIndex {
     prefixed: HashMap<String, RulesByPrincipal>,
     /// The distinct lengths of the keys of `prefixed`, in bytes. A lookup tries only prefixes of these
     /// lengths.
-    prefix_lengths: SortedSet<usize>,
+    prefix_lengths: BTreeSet<usize>,
 }
 
 impl ResourceTypeIndex {

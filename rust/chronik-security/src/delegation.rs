@@ -3,10 +3,11 @@
 //! A token's secret is the HMAC of its id under a key that all nodes share. The holder authenticates with
 //! SCRAM, using the id as the user name and the base64-encoded HMAC as the password.
 
+use std::collections::BTreeMap;
+
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use chronik_metadata::{DelegationToken, ScramCredential, ScramMechanism};
-use chronik_sorted::SortedMap;
 use ring::{digest, hmac};
 
 use crate::random::SecretRandom;
@@ -19,7 +20,7 @@ pub struct DelegationKey(hmac::Key);
 impl DelegationKey {
     /// Reads the key from a node's static configuration; `None` if it is unset or empty, which disables
     /// delegation tokens.
-    pub fn from_config(config: &SortedMap<String, String>) -> Option<DelegationKey> {
+    pub fn from_config(config: &BTreeMap<String, String>) -> Option<DelegationKey> {
         let text = config.get("delegation.token.secret.key").filter(|text| !text.is_empty())?;
         Some(DelegationKey(hmac::Key::new(hmac::HMAC_SHA512, text.as_bytes())))
     }
@@ -30,7 +31,7 @@ impl DelegationKey {
     }
 
     /// Derives the SCRAM credentials of the token with this id, one for each SCRAM mechanism.
-    pub fn derive_scram_credentials(&self, id: &str) -> SortedMap<ScramMechanism, ScramCredential> {
+    pub fn derive_scram_credentials(&self, id: &str) -> BTreeMap<ScramMechanism, ScramCredential> {
         let password = STANDARD.encode(self.token_hmac(id));
         let credential = |mechanism: Mechanism| {
             let number = mechanism.scram_number()?.unsigned_abs();

@@ -4,10 +4,9 @@
 //! surprising ones: a single `/` starts a comment, a line break ends a quoted string, and an unquoted value
 //! cannot begin with a digit.
 
+use std::collections::BTreeMap;
 use std::iter::Peekable;
 use std::str::Chars;
-
-use chronik_sorted::SortedMap;
 
 use crate::printable::Printable;
 use crate::secret::Secret;
@@ -20,7 +19,7 @@ const CONTROL_FLAGS: [&str; 4] = ["required", "requisite", "sufficient", "option
 ///
 /// # Errors
 /// The text is not exactly one valid entry. The message contains no password.
-pub fn parse_plain_users(jaas: &str) -> Result<SortedMap<String, Secret>, String> {
+pub fn parse_plain_users(jaas: &str) -> Result<BTreeMap<String, Secret>, String> {
     let mut tokens = Tokens(jaas.chars().peekable());
     let module = tokens.next().and_then(Token::into_text).filter(|module| module.ends_with("LoginModule"));
     let module = module.ok_or("does not begin with a login module; expected ...PlainLoginModule required")?;
@@ -28,7 +27,7 @@ pub fn parse_plain_users(jaas: &str) -> Result<SortedMap<String, Secret>, String
     if !CONTROL_FLAGS.contains(&flag.to_lowercase().as_str()) {
         return Err("has no control flag after the login module; add `required`".to_owned());
     }
-    let mut users = SortedMap::new();
+    let mut users = BTreeMap::new();
     for position in 1_usize.. {
         let name = match tokens.next() {
             Some(Token::Symbol(';')) => break,

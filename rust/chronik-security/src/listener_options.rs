@@ -1,13 +1,13 @@
 //! Looks up a configuration key for a listener, whose `listener.name.` overrides take precedence.
 
-use chronik_sorted::SortedMap;
+use std::collections::BTreeMap;
 
 use crate::sasl::Mechanism;
 
 /// Returns the value of a key for a listener: the listener's override if it has one, or else the broker-wide
 /// value.
 pub fn resolve_listener_option<'a>(
-    config: &'a SortedMap<String, String>,
+    config: &'a BTreeMap<String, String>,
     listener: &str,
     key: &str,
 ) -> Option<&'a str> {
@@ -17,7 +17,7 @@ pub fn resolve_listener_option<'a>(
 /// Returns the value of a key for one SASL mechanism of a listener. `listener.name.LISTENER.MECHANISM.KEY`
 /// takes precedence over the listener's override and the broker-wide value.
 pub fn resolve_mechanism_option<'a>(
-    config: &'a SortedMap<String, String>,
+    config: &'a BTreeMap<String, String>,
     listener: &str,
     mechanism: Mechanism,
     key: &str,
@@ -29,7 +29,7 @@ pub fn resolve_mechanism_option<'a>(
 
 /// Returns the value of `listener.name.LISTENER.KEY`, without falling back to the broker-wide value.
 pub fn get_listener_override<'a>(
-    config: &'a SortedMap<String, String>,
+    config: &'a BTreeMap<String, String>,
     listener: &str,
     key: &str,
 ) -> Option<&'a str> {

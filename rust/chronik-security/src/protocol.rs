@@ -1,8 +1,7 @@
 //! The security protocol and SASL settings of a listener, read from Kafka's configuration keys.
 
+use std::collections::BTreeMap;
 use std::fmt;
-
-use chronik_sorted::SortedMap;
 
 use crate::jaas::parse_plain_users;
 use crate::listener_options::{resolve_listener_option, resolve_mechanism_option};
@@ -62,12 +61,12 @@ pub struct SaslSettings {
     pub mechanisms: Vec<Mechanism>,
     /// The PLAIN users from `listener.name.LISTENER.plain.sasl.jaas.config`. PLAIN also accepts users that
     /// have SCRAM credentials in the cluster.
-    pub plain_users: SortedMap<String, Secret>,
+    pub plain_users: BTreeMap<String, Secret>,
     /// The rules for validating OAUTHBEARER tokens; `None` if that mechanism is not enabled.
     pub token_rules: Option<TokenRules>,
     /// `connections.max.reauth.ms` for each mechanism: the session lifetime in milliseconds. A missing entry
     /// or 0 sets no limit.
-    pub reauthentication_ms: SortedMap<Mechanism, u64>,
+    pub reauthentication_ms: BTreeMap<Mechanism, u64>,
     /// `connection.failed.authentication.delay.ms`: how long the response to a failed authentication is
     /// delayed.
     pub failure_delay_ms: u64,
@@ -79,7 +78,7 @@ impl SaslSettings {
     /// # Errors
     /// A setting is missing or invalid. The message explains how to fix it.
     pub fn from_config(
-        config: &SortedMap<String, String>,
+        config: &BTreeMap<String, String>,
         listener: &str,
         open_keys: KeySourceOpener<'_>,
     ) -> Result<SaslSettings, String> {
@@ -102,7 +101,7 @@ impl SaslSettings {
         let jaas_key = format!("listener.name.{}.plain.{}", listener.to_lowercase(), "sasl.jaas.config");
         let plain_users = match config.get(&jaas_key) {
             Some(jaas) => parse_plain_users(jaas).map_err(|error| format!("{jaas_key}: {error}"))?,
-            None => SortedMap::new(),
+            None => BTreeMap::new(),
         };
         let has_oauthbearer = mechanisms.contains(&Mechanism::OauthBearer);
         let token_rules =
@@ -128,7 +127,7 @@ impl SaslSettings {
 mod tests {
     use super::*;
 
-    fn config(pairs: &[(&str, &str)]) -> SortedMap<String, String> {
+    fn config(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {
         pairs.iter().map(|&(name, value)| (name.to_owned(), value.to_owned())).collect()
     }
 

@@ -1,10 +1,10 @@
 //! Parses the command line. Values remain strings here, so that the same parsers handle flags, environment
 //! variables and the configuration file.
 
+use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 use chronik_node::config_catalogue::{SettingName, broker_key, displayable_name};
-use chronik_sorted::SortedMap;
 use chronik_wire::level::LevelSupport;
 use clap::error::ErrorKind;
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
@@ -171,7 +171,7 @@ pub(crate) enum Action {
 pub(crate) struct Invocation {
     /// The values of the given flags, keyed by name including the leading dashes. The values of a repeated
     /// flag are joined with [`VALUE_SEPARATOR`].
-    pub(crate) flags: SortedMap<&'static str, String>,
+    pub(crate) flags: BTreeMap<&'static str, String>,
     pub(crate) action: Action,
     /// Whether to only validate and print the configuration (`--check`).
     pub(crate) check: bool,
@@ -221,7 +221,7 @@ fn has_sensitive_setting(args: &[std::ffi::OsString]) -> bool {
 
 impl From<Options> for Invocation {
     fn from(options: Options) -> Invocation {
-        let mut flags = SortedMap::new();
+        let mut flags = BTreeMap::new();
         let texts = [
             ("--config", options.config),
             ("--node-id", options.node_id),

@@ -5,9 +5,10 @@
 //! `[advertise]`. The prefix `cluster.` is dropped from every key, so the layouts can be mixed. The values
 //! are parsed later, in `settings`, together with flags and environment variables.
 
+use std::collections::BTreeMap;
+
 use chronik_node::config_catalogue;
 use chronik_node::config_catalogue::{did_you_mean, nearest_among};
-use chronik_sorted::SortedMap;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
@@ -65,21 +66,21 @@ pub(crate) struct PeerTable {
     /// The location of the table header, as `file:line`.
     pub(crate) location: String,
     /// The values of the supported keys.
-    pub(crate) values: SortedMap<&'static str, FileValue>,
+    pub(crate) values: BTreeMap<&'static str, FileValue>,
 }
 
 /// The recognized contents of a configuration file.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct ConfigFile {
     /// The values of the keys in [`KEYS`]. A list is joined with commas.
-    pub(crate) values: SortedMap<&'static str, FileValue>,
+    pub(crate) values: BTreeMap<&'static str, FileValue>,
     /// The values of keys in a variant spelling, such as `node-id` or `nodeId`, by their canonical key. An
     /// entry in `values` takes precedence.
-    pub(crate) variant_spellings: SortedMap<&'static str, FileValue>,
+    pub(crate) variant_spellings: BTreeMap<&'static str, FileValue>,
     /// The members of the cluster.
     pub(crate) peers: Vec<PeerTable>,
     /// The `[config]` table: broker settings under their Kafka names.
-    pub(crate) kafka_config: SortedMap<String, FileValue>,
+    pub(crate) kafka_config: BTreeMap<String, FileValue>,
     /// The entries of a properties file, in order. All other fields are then empty.
     pub(crate) properties: Vec<(String, FileValue)>,
     /// Whether the file has a syntax error, so that its contents are unknown.
@@ -320,7 +321,7 @@ impl TomlReader<'_> {
             findings.error(location, "a peer must be a table with id, addr and raft_port");
             return;
         };
-        let mut peer_table = PeerTable { location, values: SortedMap::new() };
+        let mut peer_table = PeerTable { location, values: BTreeMap::new() };
         for (key, value) in table {
             let location = self.location(key.span().start);
             let key = key.get_ref().as_ref();

@@ -4,10 +4,9 @@
 //! The same function parses a setting's text regardless of its source. A parse error is reported together
 //! with that source.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::path::PathBuf;
-
-use chronik_sorted::SortedMap;
 
 use crate::env::{self, Variable};
 use crate::file::ConfigFile;
@@ -88,8 +87,8 @@ pub(crate) struct Setting {
 /// The configuration sources: flags, environment variables and the configuration file.
 pub(crate) struct Layers<'a> {
     /// The flag values, keyed by name including the leading dashes.
-    pub(crate) flags: &'a SortedMap<&'static str, String>,
-    pub(crate) environment: &'a SortedMap<String, String>,
+    pub(crate) flags: &'a BTreeMap<&'static str, String>,
+    pub(crate) environment: &'a BTreeMap<String, String>,
     /// The configuration file. Empty if none was given.
     pub(crate) file: ConfigFile,
 }

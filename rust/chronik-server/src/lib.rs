@@ -43,11 +43,11 @@ pub mod size;
 pub mod table;
 pub mod test_cluster;
 
+use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::io::BufWriter;
 
 use chronik_node::Profile;
-use chronik_sorted::SortedMap;
 
 use cli::Action;
 use dump::{DumpError, DumpOutcome};
@@ -171,7 +171,7 @@ pub fn run(args: impl IntoIterator<Item = OsString>) -> i32 {
 }
 
 /// Runs the health check, prints the result as one line, and returns the exit code.
-fn run_health_check(flags: &SortedMap<&'static str, String>, options: health::HealthOptions) -> i32 {
+fn run_health_check(flags: &BTreeMap<&'static str, String>, options: health::HealthOptions) -> i32 {
     let target = match health_address::read().filter(|_| flags.is_empty()) {
         Some(target) => Ok(target),
         // A probe must not fail because of a setting that it does not need.
@@ -195,7 +195,7 @@ fn run_health_check(flags: &SortedMap<&'static str, String>, options: health::He
 }
 
 /// Dumps the given path, or the configured data directory if no path is given. Returns the exit code.
-fn run_dump(options: &dump::DumpOptions, flags: &SortedMap<&'static str, String>) -> i32 {
+fn run_dump(options: &dump::DumpOptions, flags: &BTreeMap<&'static str, String>) -> i32 {
     let path = match &options.path {
         Some(path) => path.clone(),
         None => match loading::load_or_print_errors(flags, Settings::resolve) {

@@ -1,11 +1,11 @@
 //! Reads the environment and the files from which `settings` resolves the configuration.
 
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::Read;
 use std::path::Path;
 
 use chronik_node::{DirectoryContents, config_catalogue};
-use chronik_sorted::SortedMap;
 
 use crate::findings::Findings;
 use crate::settings::{self, ConfigInputs, Settings};
@@ -14,7 +14,7 @@ use crate::{encoding, output, platform};
 /// The size limit of the configuration file, and of a file that a setting refers to.
 const FILE_BYTES_MAX: u64 = 4 << 20;
 
-type Flags = SortedMap<&'static str, String>;
+type Flags = BTreeMap<&'static str, String>;
 /// [`Settings::resolve`] or [`Settings::resolve_addresses`].
 type Resolve = fn(&ConfigInputs<'_>) -> (Option<Settings>, Findings);
 
@@ -52,7 +52,7 @@ fn load(flags: &Flags, resolve: Resolve) -> Result<(Option<Settings>, Findings),
 }
 
 /// Returns the variables of this process.
-pub(crate) fn environment() -> SortedMap<String, String> {
+pub(crate) fn environment() -> BTreeMap<String, String> {
     // Skip variables that are not valid Unicode. No supported variable has such a name or needs such a value.
     std::env::vars_os()
         .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
@@ -76,6 +76,6 @@ pub(crate) fn read_text(path: &Path) -> Result<String, String> {
 /// Validates a single Kafka setting against the catalogue, so that each warning or error can be reported with
 /// the location of that setting.
 pub fn check_kafka_key(name: &str, value: &str) -> Result<Vec<String>, Vec<String>> {
-    let config = SortedMap::from([(name.to_owned(), value.to_owned())]);
+    let config = BTreeMap::from([(name.to_owned(), value.to_owned())]);
     config_catalogue::check_broker_config(&config).map(|(_, warnings)| warnings)
 }

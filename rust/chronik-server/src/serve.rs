@@ -335,7 +335,7 @@ const READY_POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// has already merged the two and rejected conflicts.
 pub(crate) fn node_options(settings: &Settings) -> NodeOptions {
     let own_id = settings.node_id.value;
-    let mut config: chronik_sorted::SortedMap<String, String> =
+    let mut config: std::collections::BTreeMap<String, String> =
         settings.kafka_config.iter().map(|(name, value)| (name.clone(), value.value.clone())).collect();
     if settings.replication_factor.source != Source::Default {
         config.insert(KAFKA_REPLICATION_FACTOR.to_owned(), settings.replication_factor.value.to_string());

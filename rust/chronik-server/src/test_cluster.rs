@@ -4,11 +4,11 @@
 //! instead, because suites that pass with it must keep passing. `tests/server/test_kafka_variables.py` compares the two.
 
 use std::cell::Cell;
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use chronik_node::config_catalogue::server_keys::CONFIG_PROVIDERS;
 use chronik_node::kafka_listeners;
-use chronik_sorted::SortedMap;
 
 use crate::findings::{Finding, Findings};
 use crate::kafka::jaas;
@@ -24,11 +24,11 @@ const STOPS_SERVER: &str = "and chronik-server would not start";
 #[derive(Debug, Default)]
 pub struct TestSettings {
     /// The settings to start the cluster with. The cluster validates them.
-    pub config: SortedMap<String, String>,
+    pub config: BTreeMap<String, String>,
     /// The settings of the variables that a broker ignores.
-    pub ignored: SortedMap<String, String>,
+    pub ignored: BTreeMap<String, String>,
     /// How the user spelled each name. Settings that are derived from other variables have no entry.
-    pub spellings: SortedMap<String, String>,
+    pub spellings: BTreeMap<String, String>,
     pub warnings: Vec<String>,
 }
 
@@ -50,12 +50,12 @@ pub enum TestSettingsError {
 pub fn translate(
     given: &[(String, String)],
     listener: &str,
-    volumes: &SortedMap<PathBuf, PathBuf>,
+    volumes: &BTreeMap<PathBuf, PathBuf>,
 ) -> Result<TestSettings, TestSettingsError> {
     let mut result = TestSettings::default();
     let (base, variables) = split_given(given, volumes, &mut result.warnings);
     let has_references = given.iter().any(|(_, value)| value.contains("${"));
-    let mut environment = if has_references { loading::environment() } else { SortedMap::new() };
+    let mut environment = if has_references { loading::environment() } else { BTreeMap::new() };
     environment.extend(variables.clone());
     let unreadable = Cell::new(None);
     let read_file = |path: &Path| match host_path(volumes, path) {
@@ -124,10 +124,10 @@ pub fn translate(
 /// Separates the dotted names from the variables. Of a dotted name and a variable for it, the later one is used.
 fn split_given(
     given: &[(String, String)],
-    volumes: &SortedMap<PathBuf, PathBuf>,
+    volumes: &BTreeMap<PathBuf, PathBuf>,
     warnings: &mut Vec<String>,
-) -> (BrokerSettings, SortedMap<String, String>) {
-    let (mut dotted, mut variables) = (BrokerSettings::new(), SortedMap::<String, String>::new());
+) -> (BrokerSettings, BTreeMap<String, String>) {
+    let (mut dotted, mut variables) = (BrokerSettings::new(), BTreeMap::<String, String>::new());
     let mut other_jvm_options = None;
     for (name, value) in given {
         let is_variable = name.starts_with(|first: char| first.is_ascii_uppercase())
@@ -163,13 +163,13 @@ fn split_given(
 }
 
 /// Returns the host path of a file in the innermost volume that contains it.
-fn host_path(volumes: &SortedMap<PathBuf, PathBuf>, path: &Path) -> Option<PathBuf> {
+fn host_path(volumes: &BTreeMap<PathBuf, PathBuf>, path: &Path) -> Option<PathBuf> {
     let (mount, host) = path.ancestors().find_map(|mount| volumes.get_key_value(mount))?;
     Some(host.components().chain(path.strip_prefix(mount).ok()?.components()).collect())
 }
 
 /// Replaces container paths with host paths, and removes the stores that exist only in a container.
-fn map_paths(settings: &mut BrokerSettings, volumes: &SortedMap<PathBuf, PathBuf>, findings: &mut Findings) {
+fn map_paths(settings: &mut BrokerSettings, volumes: &BTreeMap<PathBuf, PathBuf>, findings: &mut Findings) {
     settings.retain(|name, entry| {
         if !name.ends_with(".location") && !name.ends_with(".crl") {
             return true;

@@ -1,7 +1,8 @@
 //! Makes the plan of a rebalance, checks that the disks have space for it, and formats it.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use chronik_metadata::planner;
-use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::types::{NodeId, PartitionIndex};
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -16,7 +17,7 @@ use crate::storage::{Storages, read_storage, replica_size};
 use crate::{format, limits};
 
 /// The new replicas of the partitions that change.
-type Targets = SortedMap<TopicPartition, Vec<i32>>;
+type Targets = BTreeMap<TopicPartition, Vec<i32>>;
 
 #[derive(Serialize)]
 pub(super) struct Plan {
@@ -178,7 +179,7 @@ impl NodeLoad {
 }
 
 /// Returns the running nodes, and the nodes that have a replica of a partition in `groups`.
-fn nodes_of(client: &Client, groups: &[&Partitions]) -> SortedSet<i32> {
+fn nodes_of(client: &Client, groups: &[&Partitions]) -> BTreeSet<i32> {
     let replicas =
         groups.iter().flat_map(|group| group.values()).flat_map(|partition| &partition.replica_nodes);
     client.nodes.keys().chain(replicas).copied().collect()

@@ -1,6 +1,6 @@
 //! Validates a change of the replication factor.
 
-use chronik_sorted::SortedSet;
+use std::collections::BTreeSet;
 
 use super::RebalanceOptions;
 use crate::client::Client;
@@ -19,7 +19,7 @@ const INTERNAL_FACTORS: [(&str, &str); 4] = [
 
 /// Existing topics and their new replication factor.
 pub(super) struct Resize {
-    pub(super) topics: SortedSet<String>,
+    pub(super) topics: BTreeSet<String>,
     pub(super) factor: usize,
 }
 

@@ -3,7 +3,8 @@
 //! A partition is stuck if it has no leader, or if its reassignment waits for a node that is down. It stays stuck until
 //! the command ends, because the plan does not include it.
 
-use chronik_sorted::{SortedMap, SortedSet};
+use std::collections::{BTreeMap, BTreeSet};
+
 use chronik_wire::messages::list_partition_reassignments::OngoingPartitionReassignment;
 use chronik_wire::messages::metadata::MetadataResponsePartition;
 use serde::Serialize;
@@ -15,8 +16,8 @@ use crate::{format, limits};
 
 pub(super) struct Scope {
     /// `None` means all topics.
-    topics: Option<SortedSet<String>>,
-    stuck: SortedMap<TopicPartition, Problem>,
+    topics: Option<BTreeSet<String>>,
+    stuck: BTreeMap<TopicPartition, Problem>,
 }
 
 /// Why a partition cannot move.
@@ -44,8 +45,8 @@ pub(super) struct Snapshot {
 }
 
 impl Scope {
-    pub(super) fn new(topics: Option<SortedSet<String>>) -> Scope {
-        Scope { topics, stuck: SortedMap::new() }
+    pub(super) fn new(topics: Option<BTreeSet<String>>) -> Scope {
+        Scope { topics, stuck: BTreeMap::new() }
     }
 
     /// Returns the metadata of the partitions in the scope.
@@ -102,7 +103,7 @@ impl Scope {
             0 => {}
             unnamed => clauses.push(format!("and {unnamed} more, which --json lists")),
         }
-        let remedies: SortedSet<&str> = self.stuck.values().map(Problem::remedy).collect();
+        let remedies: BTreeSet<&str> = self.stuck.values().map(Problem::remedy).collect();
         let count = format::count(self.stuck.len(), "partition");
         Some(format!("{count}: {}. {}", clauses.join("; "), format::join(remedies, ". ")))
     }

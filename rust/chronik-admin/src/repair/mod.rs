@@ -7,9 +7,9 @@
 mod plan;
 mod step;
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
-use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::describe_log_dirs::{Finding, ReplicaReport};
 use chronik_wire::messages::elect_leaders::RepairAction;
@@ -95,7 +95,7 @@ fn check_preconditions(client: &mut Client, survey: &Survey, options: &RepairOpt
 }
 
 /// Returns the selected subjects that need a repair.
-fn broken_subjects(survey: &Survey, options: &RepairOptions) -> SortedSet<Subject> {
+fn broken_subjects(survey: &Survey, options: &RepairOptions) -> BTreeSet<Subject> {
     let is_selected = |key: &TopicPartition| {
         options.topic.as_ref().is_none_or(|topic| *topic == key.topic)
             && (options.partitions.is_empty() || options.partitions.contains(&key.partition))
@@ -104,7 +104,7 @@ fn broken_subjects(survey: &Survey, options: &RepairOptions) -> SortedSet<Subjec
         .partitions
         .iter()
         .filter(|(key, group)| is_selected(key) && (survey.is_offline(group) || group.has_faulty_replica()));
-    let mut broken: SortedSet<Subject> = partitions.map(|(key, _)| Subject::Partition(key.clone())).collect();
+    let mut broken: BTreeSet<Subject> = partitions.map(|(key, _)| Subject::Partition(key.clone())).collect();
     if options.topic.is_none() {
         broken.extend(survey.nodes_with(Finding::NEEDS_READMISSION).into_iter().map(Subject::Node));
         if !survey.has_topics || survey.quorum.has_faulty_replica() {
@@ -115,7 +115,7 @@ fn broken_subjects(survey: &Survey, options: &RepairOptions) -> SortedSet<Subjec
 }
 
 /// Whether a partition may only look healthy, because one of its replicas is opening or has outdated metadata.
-fn is_undecided(survey: &Survey, starting: &SortedSet<i32>, subject: &Subject) -> bool {
+fn is_undecided(survey: &Survey, starting: &BTreeSet<i32>, subject: &Subject) -> bool {
     group_of(survey, subject).is_some_and(|group| {
         group
             .replicas
@@ -147,22 +147,17 @@ fn print(client: &Client, lines: Vec<String>) -> Result {
 struct Repair {
     /// The subjects for which a loss is accepted: those that have been broken since the command started. A node that
     /// restarts while the command waits must not lose its partitions.
-    consented: SortedSet<Subject>,
-    performed: SortedSet<StepId>,
+    consented: BTreeSet<Subject>,
+    performed: BTreeSet<StepId>,
     /// The latest plan that was printed for each step.
-    printed: SortedMap<StepId, String>,
+    printed: BTreeMap<StepId, String>,
     noticed_at: Instant,
 }
 
 impl Repair {
     fn new(options: &RepairOptions, survey: &Survey) -> Repair {
-        let consented = if options.accept_loss { broken_subjects(survey, options) } else { SortedSet::new() };
-        Repair {
-            consented,
-            performed: SortedSet::new(),
-            printed: SortedMap::new(),
-            noticed_at: Instant::now(),
-        }
+        let consented = if options.accept_loss { broken_subjects(survey, options) } else { BTreeSet::new() };
+        Repair { consented, performed: BTreeSet::new(), printed: BTreeMap::new(), noticed_at: Instant::now() }
     }
 
     fn print_plan(&mut self, client: &Client, steps: &[Step]) -> Result {
@@ -191,7 +186,7 @@ impl Repair {
         let stage = |step: &Step| (!step.result.is_lossless, step.method.action == RepairAction::Readmit);
         let Some(first) = steps.iter().filter(is_permitted).map(stage).min() else { return Ok(false) };
         // The order of the actions puts each stop before its salvage.
-        let mut batches: SortedMap<Method, Vec<Subject>> = SortedMap::new();
+        let mut batches: BTreeMap<Method, Vec<Subject>> = BTreeMap::new();
         for step in steps.iter().filter(is_permitted).filter(|step| stage(step) == first) {
             self.performed.insert(identify(step));
             batches.entry(step.method).or_default().push(step.subject.clone());
@@ -216,7 +211,7 @@ impl Repair {
     }
 
     /// Returns the broken subjects that may recover, or get a step, without the operator.
-    fn recovering(&self, survey: &Survey, broken: &SortedSet<Subject>, steps: &[Step]) -> SortedSet<Subject> {
+    fn recovering(&self, survey: &Survey, broken: &BTreeSet<Subject>, steps: &[Step]) -> BTreeSet<Subject> {
         let mut recovering = broken.clone();
         if !survey.has_topics {
             let is_electing =
@@ -240,9 +235,9 @@ impl Repair {
     }
 
     /// Returns the repaired subjects whose replicas do not all vote yet, the bytes copied, and the bytes to copy.
-    fn copy_progress(&self, survey: &Survey) -> (SortedSet<Subject>, i64, i64) {
-        let repaired: SortedSet<&Subject> = self.performed.iter().map(|(subject, ..)| subject).collect();
-        let (mut copying, mut done, mut total) = (SortedSet::new(), 0, 0);
+    fn copy_progress(&self, survey: &Survey) -> (BTreeSet<Subject>, i64, i64) {
+        let repaired: BTreeSet<&Subject> = self.performed.iter().map(|(subject, ..)| subject).collect();
+        let (mut copying, mut done, mut total) = (BTreeSet::new(), 0, 0);
         for (key, group) in survey.partitions.iter().filter(|(_, group)| !survey.is_offline(group)) {
             let size_on = |node: &i32| replica_size(&survey.storages, *node, key);
             let size = group.replicas.keys().map(size_on).max().unwrap_or(0);
@@ -271,7 +266,7 @@ impl Repair {
     fn show_progress(
         &mut self,
         client: &Client,
-        waiting: &SortedSet<Subject>,
+        waiting: &BTreeSet<Subject>,
         done: i64,
         total: i64,
     ) -> Result {
@@ -293,7 +288,7 @@ impl Repair {
         &self,
         client: &Client,
         survey: &Survey,
-        remaining: &SortedSet<Subject>,
+        remaining: &BTreeSet<Subject>,
         steps: &[Step],
     ) -> Result {
         client.console.clear_progress()?;

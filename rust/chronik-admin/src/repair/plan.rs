@@ -1,8 +1,8 @@
 //! Chooses for each problem the step that loses least. The nodes report what each candidate would keep.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::slice;
 
-use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::describe_log_dirs::{Finding, ReplicaReport};
 use chronik_wire::messages::elect_leaders::RepairAction;
@@ -25,7 +25,7 @@ pub(super) fn group_of<'a>(survey: &'a Survey, subject: &Subject) -> Option<&'a 
 #[derive(Default)]
 pub(super) struct Planner {
     /// The plan for each corrupt replica, by node. It is requested once, because the node reads the whole log for it.
-    salvages: SortedMap<(Subject, i32), Step>,
+    salvages: BTreeMap<(Subject, i32), Step>,
 }
 
 impl Planner {
@@ -35,13 +35,13 @@ impl Planner {
         &mut self,
         client: &mut Client,
         survey: &Survey,
-        subjects: &SortedSet<Subject>,
+        subjects: &BTreeSet<Subject>,
     ) -> Result<Vec<Step>> {
         // Any node with current metadata will do.
         let serving = &survey.diagnosed - &survey.nodes_with(Finding::NOT_SERVING);
         let agent =
             serving.get(&client.controller).or(serving.first()).copied().filter(|_| survey.has_topics);
-        let (mut requests, mut steps) = (SortedMap::<Method, Vec<Subject>>::new(), Vec::new());
+        let (mut requests, mut steps) = (BTreeMap::<Method, Vec<Subject>>::new(), Vec::new());
         for subject in subjects {
             let mut request =
                 |action, node| requests.entry(Method::new(action, node)).or_default().push(subject.clone());

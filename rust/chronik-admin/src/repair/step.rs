@@ -1,8 +1,8 @@
 //! The steps of a repair, and the requests with which the nodes plan and perform them.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
-use chronik_sorted::SortedMap;
 use chronik_wire::messages::elect_leaders::{
     ElectLeadersRequest, RepairAction, RepairResult, TopicPartitions,
 };
@@ -100,7 +100,7 @@ impl Method {
         batch: &[Subject],
         mut request: ElectLeadersRequest,
     ) -> Result<Vec<Step>> {
-        let mut topics: SortedMap<String, Vec<i32>> = SortedMap::new();
+        let mut topics: BTreeMap<String, Vec<i32>> = BTreeMap::new();
         for subject in batch {
             match subject {
                 Subject::Partition(key) => topics.entry(key.topic.clone()).or_default().push(key.partition),

@@ -6,11 +6,11 @@
 //! instead. In this module, a `name` is the key that selects a coordinator, such as a group id or a
 //! transactional id.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use chronik_coordinator::groups::{Caller, GroupCall, GroupReply, GroupRequest, Groups};
 use chronik_metadata::{Endpoint, Topic};
-use chronik_sorted::SortedMap;
 use chronik_wire::api::Request;
 use chronik_wire::codec::Field;
 use chronik_wire::error_code::ErrorCode;
@@ -288,7 +288,7 @@ impl Context {
         request: &Q,
     ) -> Vec<Option<Q::Response>> {
         let local_node = self.broker.node.config.node;
-        let mut others: SortedMap<NodeId, PartitionKey> = SortedMap::new();
+        let mut others: BTreeMap<NodeId, PartitionKey> = BTreeMap::new();
         for key in topics::internal_topic_partitions(&self.broker.node.image(), K::TOPIC) {
             if let Some(node) = self.broker.coordinators.leader_of(key).filter(|node| *node != local_node) {
                 others.entry(node).or_insert(key);

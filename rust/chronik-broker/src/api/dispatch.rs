@@ -313,13 +313,13 @@ fn reject_api_versions_request(release: Release, correlation_id: i32) -> Dispatc
 
 #[cfg(test)]
 mod tests {
-    use chronik_sorted::SortedSet;
+    use std::collections::BTreeSet;
 
     use super::*;
 
     #[test]
     fn every_advertised_api_has_exactly_one_handler() {
-        let handled: SortedSet<i16> = APIS.iter().map(|api| api.key as i16).collect();
+        let handled: BTreeSet<i16> = APIS.iter().map(|api| api.key as i16).collect();
         assert_eq!(handled, ApiKey::ALL.iter().map(|key| *key as i16).collect());
         assert_eq!(handled.len(), APIS.len());
     }

@@ -2,7 +2,8 @@
 //! the release that it emulates, and they cannot be raised or lowered. chronik's own cluster level, which
 //! selects the formats that nodes may write (see `shard::cluster::levels`), is an additional feature.
 
-use chronik_sorted::SortedMap;
+use std::collections::BTreeMap;
+
 use chronik_wire::api::ApiKey;
 
 use crate::state::release::Release;
@@ -65,7 +66,7 @@ pub(crate) fn enabled_features(release: Release) -> impl Iterator<Item = Feature
 pub(crate) fn is_api_disabled(
     api: ApiKey,
     release: Release,
-    broker_config: &SortedMap<String, String>,
+    broker_config: &BTreeMap<String, String>,
 ) -> bool {
     let lacks_protocol = |protocol| {
         let list = broker_config.get("group.coordinator.rebalance.protocols")?;

@@ -8,10 +8,10 @@
 //! This module splits and merges the requests that only look up offsets or producers. Fetch is in
 //! `fetch/request/forwarding`.
 
+use std::collections::BTreeMap;
 use std::future::Future;
 
 use chronik_metadata::MetaImage;
-use chronik_sorted::SortedMap;
 use chronik_wire::api::Request;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::error_response::{ErrorResponse, TopicNameOrId};
@@ -27,7 +27,7 @@ use crate::state::runtime::LocalFuture;
 /// A request whose partitions are independent, so that different nodes can serve them.
 pub(crate) trait PartitionLookups: ErrorResponse + 'static {
     /// Moves the partitions for which `route` returns a node into one request per node.
-    fn split_off(&mut self, route: impl Fn(&str, i32) -> Option<NodeId>) -> SortedMap<NodeId, Self>;
+    fn split_off(&mut self, route: impl Fn(&str, i32) -> Option<NodeId>) -> BTreeMap<NodeId, Self>;
 
     /// Adds the partitions of `other` to `response`, which has an entry for each of their topics.
     fn merge(response: &mut Self::Response, other: Self::Response);
@@ -37,10 +37,10 @@ pub(crate) trait PartitionLookups: ErrorResponse + 'static {
 macro_rules! partition_lookups {
     ($request:ty, $name:ident, $partitions:ident, |$partition:ident| $index:expr) => {
         impl PartitionLookups for $request {
-            fn split_off(&mut self, route: impl Fn(&str, i32) -> Option<NodeId>) -> SortedMap<NodeId, Self> {
-                let (mut topics, mut requests) = (std::mem::take(&mut self.topics), SortedMap::new());
+            fn split_off(&mut self, route: impl Fn(&str, i32) -> Option<NodeId>) -> BTreeMap<NodeId, Self> {
+                let (mut topics, mut requests) = (std::mem::take(&mut self.topics), BTreeMap::new());
                 for topic in &mut topics {
-                    let mut routed: SortedMap<_, Vec<_>> = SortedMap::new();
+                    let mut routed: BTreeMap<_, Vec<_>> = BTreeMap::new();
                     for $partition in std::mem::take(&mut topic.$partitions) {
                         routed.entry(route(&topic.$name, $index)).or_default().push($partition);
                     }
@@ -138,7 +138,7 @@ impl Context {
             let found = find_partition(&image, &TopicNameOrId::Name(topic.to_owned()), partition)?;
             self.forwarding_node(&image, found.key, false)
         };
-        let remote = if self.connection.pinned { request.split_off(route) } else { SortedMap::new() };
+        let remote = if self.connection.pinned { request.split_off(route) } else { BTreeMap::new() };
         let forwarded = join_all(remote.into_iter().map(|(node, request)| {
             let response = self.forward_read(node, version, &request, self.gate_deadline_ms());
             async move {

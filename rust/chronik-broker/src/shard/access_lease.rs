@@ -9,10 +9,10 @@
 //! per lease. A shard renews its lease only while requests need it, so a cluster without security sends no messages for it.
 
 use std::cell::Cell;
+use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use chronik_mutants::{Mutant, is_injected};
-use chronik_sorted::SortedSet;
 use chronik_wire::types::Offset;
 use tokio::sync::{Mutex, watch};
 
@@ -130,7 +130,7 @@ impl AccessLease {
             self.controller.await_topics_on_live_nodes(offset, &[], expired_ms).await;
         } else if self.controller.await_image(expired_ms, |image| image.offset >= offset).await {
             let nodes = node.image().brokers.keys().copied().collect();
-            self.controller.await_nodes(nodes, (offset, &[]), expired_ms, &SortedSet::is_empty).await;
+            self.controller.await_nodes(nodes, (offset, &[]), expired_ms, &BTreeSet::is_empty).await;
         }
     }
 }

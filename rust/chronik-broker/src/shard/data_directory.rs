@@ -5,6 +5,7 @@
 //! from the metadata log. If the identity is missing from a used disk, the node does not start.
 //! This module also runs the steps that `startup_plan` chooses for corrupt data.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use chronik_log::journal::{self, ReplayMode};
@@ -13,7 +14,6 @@ use chronik_log::{
     mark_set_aside, read_identity, unclean_stop,
 };
 use chronik_replica::{ReplicaError, SyncMode};
-use chronik_sorted::SortedSet;
 use chronik_wire::types::{NodeId, PartitionKey};
 
 use crate::limits::ACCEPT_DATA_LOSS_BYTES_MAX;
@@ -238,7 +238,7 @@ impl DataDirectory<'_> {
 
     /// Builds a registry from the replicas that the local metadata log assigns to this node, because any of those may have voted.
     fn rebuild_registry(&self, cause: &str) -> Result<ReplicaRegistry, LogError> {
-        let (local_node, mut replicas) = (self.node, SortedSet::new());
+        let (local_node, mut replicas) = (self.node, BTreeSet::new());
         if self.membership.knows_initial_members() {
             self.require_metadata_log()?;
             let image = read_metadata(self.disk)?;

@@ -1,11 +1,11 @@
 //! Runs the retention and compaction of one shard's replicas, each time with new evidence, and logs the deletions.
 
 use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use chronik_metadata::ConfigSource;
 use chronik_replica::{ExpiredRecords, Host};
-use chronik_sorted::SortedSet;
 use chronik_wire::types::PartitionKey;
 
 use crate::shard::context::ShardContext;
@@ -15,7 +15,7 @@ use crate::shard::single_task::SingleTask;
 pub(crate) struct Expiry {
     pub(crate) evidence: ExpiryEvidence,
     /// The partitions that have exceeded `retention.bytes`.
-    oversized: RefCell<SortedSet<PartitionKey>>,
+    oversized: RefCell<BTreeSet<PartitionKey>>,
     size_task: SingleTask,
     retention_task: SingleTask,
     compaction_task: SingleTask,

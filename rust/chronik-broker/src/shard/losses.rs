@@ -4,13 +4,13 @@
 //! partition has lost the marker, or its coordinator has lost the transaction. It is *abandoned* if no coordinator
 //! intends to end it, and its producer has written nothing since before the coordinators were asked.
 
+use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use chronik_metadata::{Action, LogEnds};
 use chronik_replica::{Host, ProducerState};
-use chronik_sorted::SortedSet;
 use chronik_wire::codec::Reader;
 use chronik_wire::coded::Coded;
 use chronik_wire::level::Level;
@@ -74,11 +74,11 @@ pub(crate) async fn abort_abandoned_transactions_forever(
     if node.metadata.subscribe().wait_for(|image| image.losses.count > 0).await.is_err() {
         return;
     }
-    let mut previous = SortedSet::new();
+    let mut previous = BTreeSet::new();
     loop {
         runtime.sleep_until(runtime.now_ms() + limits::ABANDONED_TRANSACTIONS_CHECK_MS).await;
         let shards = join_all(hosts.query_all_shards(|host| open_transactions(host))).await;
-        let open: SortedSet<OpenTransaction> = shards.into_iter().flatten().flatten().collect();
+        let open: BTreeSet<OpenTransaction> = shards.into_iter().flatten().flatten().collect();
         // Most transactions end within one interval, and need no query.
         let idle: Vec<_> = open.intersection(&previous).copied().collect();
         previous = open;
@@ -125,7 +125,7 @@ async fn find_abandoned(
     };
     let replies =
         join_all(LocalCoordinator::transaction_state_partitions(&node.image()).into_iter().map(ask)).await;
-    let unfinished: SortedSet<_> =
+    let unfinished: BTreeSet<_> =
         replies.into_iter().collect::<Option<Vec<_>>>()?.into_iter().flatten().collect();
     Some(
         candidates

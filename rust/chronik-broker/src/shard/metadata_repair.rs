@@ -11,6 +11,7 @@
 //!
 //! Corruption that precedes a snapshot loses nothing, and is left to scrubbing.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use chronik_log::{
@@ -19,7 +20,6 @@ use chronik_log::{
 };
 use chronik_metadata::{Controller, MetaImage, TopicLabel, UNCONFIRMED_ACLS};
 use chronik_replica::OfflineReplica;
-use chronik_sorted::SortedSet;
 use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, Offset, PartitionKey};
 
@@ -175,7 +175,7 @@ fn choose_source(
     readable: &MetaImage,
     labels: &[TopicLabel],
 ) -> Result<Source, LogError> {
-    let founders: SortedSet<NodeId> =
+    let founders: BTreeSet<NodeId> =
         read_identity(disk)?.into_iter().flat_map(|(_, members)| members.into_keys()).collect();
     let mut nodes = founders.clone();
     nodes.extend(readable.brokers.keys().chain(labels.iter().flat_map(TopicLabel::replicas)).copied());

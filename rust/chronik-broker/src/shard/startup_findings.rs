@@ -1,5 +1,6 @@
 //! Finds the corrupt data of a data directory for `startup_plan`, without changing it.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use chronik_log::{
@@ -7,7 +8,6 @@ use chronik_log::{
     read_identity,
 };
 use chronik_metadata::MetaImage;
-use chronik_sorted::SortedSet;
 use chronik_wire::types::{NodeId, Offset, PartitionKey};
 
 use crate::shard::directory_names::{directory_name, parse_directory_name};
@@ -52,7 +52,7 @@ fn is_replicated_elsewhere(disk: &Arc<dyn Disk>) -> Result<bool, LogError> {
     Ok(replicas_with_directory(&**disk)?.iter().all(has_other_replica))
 }
 
-pub(crate) fn replicas_with_directory(disk: &dyn Disk) -> Result<SortedSet<ReplicaId>, LogError> {
+pub(crate) fn replicas_with_directory(disk: &dyn Disk) -> Result<BTreeSet<ReplicaId>, LogError> {
     Ok(disk.list_dirs()?.iter().filter_map(|dir| parse_directory_name(dir)).collect())
 }
 
@@ -123,7 +123,7 @@ impl Inspection {
 
 /// Counts the nodes of the cluster, according to the identity and to `image`.
 pub(crate) fn count_nodes(disk: &dyn Disk, image: &MetaImage) -> Result<usize, LogError> {
-    let mut nodes: SortedSet<NodeId> = image.brokers.keys().copied().collect();
+    let mut nodes: BTreeSet<NodeId> = image.brokers.keys().copied().collect();
     nodes.extend(
         unless_corrupt(read_identity(disk))?.flatten().iter().flat_map(|(_, members)| members.keys()),
     );

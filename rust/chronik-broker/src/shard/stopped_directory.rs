@@ -1,11 +1,11 @@
 //! Describes what the next start of a stopped node does with its corrupt data (see `startup_plan`), and which consent that
 //! needs.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use chronik_log::{Disk, LogError, Salvage, is_marked_diverged, journal, read_owner};
 use chronik_metadata::{MetaImage, UNCONFIRMED_ACLS};
-use chronik_sorted::SortedSet;
 use chronik_wire::types::PartitionKey;
 
 use crate::limits::PLAN_NAMES_MAX;
@@ -191,10 +191,10 @@ fn describe_step(
 
 /// Names what a single node keeps and loses if it rebuilds its metadata log as `image`.
 fn describe_rebuild(lost: &LostMetadata, image: &MetaImage) -> String {
-    let labelled: SortedSet<&str> = lost.labels.iter().map(|label| &*label.name).collect();
+    let labelled: BTreeSet<&str> = lost.labels.iter().map(|label| &*label.name).collect();
     let mut unlabelled =
         image.topics().map(|topic| &*topic.name).filter(|name| !labelled.contains(name)).peekable();
-    let users: SortedSet<&str> = image.scram_credentials.keys().map(|(user, _)| user.as_str()).collect();
+    let users: BTreeSet<&str> = image.scram_credentials.keys().map(|(user, _)| user.as_str()).collect();
     let nodes = [None].into_iter().chain(image.brokers.keys().copied().map(Some));
     let settings = nodes.flat_map(|node| image.broker_overrides(node).keys().map(String::as_str));
     let mut lines = vec![

@@ -1,8 +1,9 @@
 //! Tracks the progress of a node's long-running background tasks. The tasks report their progress here, and
 //! any thread may read it.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use chronik_metadata::MetaImage;
-use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::messages::describe_log_dirs::WorkProgress;
 use chronik_wire::types::{NodeId, PartitionKey};
 use parking_lot::Mutex;
@@ -81,10 +82,10 @@ type DoneAndTotal = (u64, u64);
 /// a time.
 #[derive(Debug, Default)]
 pub struct BackgroundTasks {
-    opening: Mutex<SortedMap<usize, DoneAndTotal>>,
+    opening: Mutex<BTreeMap<usize, DoneAndTotal>>,
     /// Shards whose logs are being read.
-    reading: Mutex<SortedSet<usize>>,
-    compactions: Mutex<SortedMap<PartitionKey, DoneAndTotal>>,
+    reading: Mutex<BTreeSet<usize>>,
+    compactions: Mutex<BTreeMap<PartitionKey, DoneAndTotal>>,
 }
 
 impl BackgroundTasks {

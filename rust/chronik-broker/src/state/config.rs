@@ -1,12 +1,12 @@
 //! The configuration that a node receives at startup. Everything that can change at run time is in the
 //! metadata image.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use chronik_metadata::{BrokerSettings, ClusterPolicy, Endpoint, MetaImage};
 use chronik_replica::{GateDeadline, MemoryBudget, ReachedLimits};
 use chronik_security::SecurityProtocol;
-use chronik_sorted::SortedMap;
 use chronik_wire::level::Level;
 use chronik_wire::types::NodeId;
 
@@ -36,7 +36,7 @@ pub struct BrokerConfig {
     /// The security protocol of the default listener.
     pub protocol: SecurityProtocol,
     /// The advertised addresses of the named listeners, by listener name.
-    pub listeners: SortedMap<String, Endpoint>,
+    pub listeners: BTreeMap<String, Endpoint>,
     /// The pinned address, if the node has a pinned listener.
     pub pinned: Option<Endpoint>,
     /// The address at which nodes in other processes connect to this node; `None` if no such address is
@@ -58,7 +58,7 @@ pub struct BrokerConfig {
     pub cluster_id_proposal: String,
     /// The static broker configuration by Kafka's key names, already validated against the configuration
     /// catalogue.
-    pub broker_config: SortedMap<String, String>,
+    pub broker_config: BTreeMap<String, String>,
     /// The keys of `broker_config` whose values are only the server's defaults, which yield to the cluster's policy.
     pub defaulted_keys: Vec<String>,
     /// Whether followers serve fetches (`CHRONIK_FETCH_FROM_FOLLOWERS`).
@@ -118,7 +118,7 @@ impl BrokerConfig {
     }
 
     /// Returns the cluster settings that the operator has given this node.
-    pub(crate) fn cluster_settings(&self) -> SortedMap<String, String> {
+    pub(crate) fn cluster_settings(&self) -> BTreeMap<String, String> {
         let mut settings = self.broker_config.clone();
         settings.retain(|name, _| ClusterPolicy::covers(name) && !self.defaulted_keys.contains(name));
         ClusterPolicy::declare_enforcement(&mut settings);

@@ -1,13 +1,14 @@
 //! The registry of a node's active coordinators, and the channel through which each of them receives
 //! requests.
 
+use std::collections::BTreeMap;
+
 use chronik_coordinator::coordinator::Coordinator;
 use chronik_coordinator::groups::Groups;
 use chronik_coordinator::registry::RegistryCoordinator;
 use chronik_coordinator::share::ShareCoordinator;
 use chronik_coordinator::transactions::TransactionCoordinator;
 use chronik_replica::VerificationGuard;
-use chronik_sorted::SortedMap;
 use chronik_wire::types::PartitionKey;
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
@@ -35,7 +36,7 @@ pub(crate) struct VerifiedTransaction {
 }
 
 /// The active coordinators of one kind on all shards of a node.
-pub(crate) struct ActiveCoordinators<K: Coordinator>(Mutex<SortedMap<PartitionKey, Inbox<K>>>);
+pub(crate) struct ActiveCoordinators<K: Coordinator>(Mutex<BTreeMap<PartitionKey, Inbox<K>>>);
 
 struct Inbox<K: Coordinator> {
     term: CoordinatorTerm,

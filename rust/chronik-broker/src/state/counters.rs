@@ -1,8 +1,8 @@
 //! The broker's counters. Tests use them, rather than log lines, to prove which path a request took.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use chronik_sorted::SortedMap;
 use chronik_wire::error_code::ErrorCode;
 
 use crate::state::timings::{Histogram, RegistryTimings, RequestTimings};
@@ -23,7 +23,7 @@ macro_rules! counters {
 
         impl BrokerCounters {
             /// Inserts the current value of every counter into `into`, by name.
-            pub fn snapshot(&self, into: &mut SortedMap<String, u64>) {
+            pub fn snapshot(&self, into: &mut BTreeMap<String, u64>) {
                 $(into.insert(stringify!($name).to_owned(), self.$name.load(Ordering::Relaxed));)*
             }
         }

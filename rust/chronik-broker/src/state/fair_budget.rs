@@ -3,9 +3,9 @@
 //! A request first waits for the share of its key, and only then joins the queue for the whole budget. A key with many
 //! requests therefore queues behind itself, and not in front of the other keys.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
-use chronik_sorted::SortedMap;
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
@@ -14,7 +14,7 @@ pub struct FairBudget {
     total: Arc<Semaphore>,
     share: usize,
     /// The keys that hold or await a reservation. Adding a key removes those that no longer do.
-    shares: Mutex<SortedMap<String, Weak<Semaphore>>>,
+    shares: Mutex<BTreeMap<String, Weak<Semaphore>>>,
 }
 
 /// A part of a [`FairBudget`], which is returned when this is dropped on any thread.

@@ -5,6 +5,7 @@
 
 use std::any::Any;
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::future::Future;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::Pin;
@@ -13,7 +14,6 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use chronik_replica::{GateDeadline, GateErrorKind, GatePass, Host};
-use chronik_sorted::SortedMap;
 use chronik_wire::types::PartitionKey;
 use tokio::sync::oneshot;
 
@@ -114,7 +114,7 @@ impl Hosts {
         F: Fn(&mut Host, T) -> R + Copy + Send + 'static,
     {
         let mut results = Vec::with_capacity(inputs.len());
-        let mut remote: SortedMap<usize, (Vec<usize>, Vec<T>)> = SortedMap::new();
+        let mut remote: BTreeMap<usize, (Vec<usize>, Vec<T>)> = BTreeMap::new();
         for (position, key, input) in inputs {
             if self.shard(key) == self.own_shard {
                 results.push((position, Ok(task(&mut self.own.borrow_mut(), input))));

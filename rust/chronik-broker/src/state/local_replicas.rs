@@ -1,9 +1,9 @@
 //! Replica state that the shards of a node share: the registry on disk, and the progress of reconciliation.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 
 use chronik_log::{LogError, ReplicaRegistry, Salvage};
-use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::types::{Offset, PartitionKey};
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot, watch};
@@ -23,12 +23,12 @@ pub(crate) struct LocalReplicas {
     /// For each shard, the metadata offset that its replicas have been reconciled with.
     reconciled_offsets: Mutex<Vec<Offset>>,
     /// The partitions whose replicas were corrupt at a start with `node/accept-data-loss`, until they are repaired.
-    accepted_losses: Mutex<SortedSet<PartitionKey>>,
+    accepted_losses: Mutex<BTreeSet<PartitionKey>>,
     /// The partitions whose replicas have stopped, or have not opened, because they are corrupt.
-    corrupt: Mutex<SortedSet<PartitionKey>>,
+    corrupt: Mutex<BTreeSet<PartitionKey>>,
     /// The offsets at which replicas continue after an accepted loss, until the controller has recorded them.
-    pub(crate) lost_ends: watch::Sender<SortedMap<PartitionKey, Offset>>,
-    salvage_queues: Mutex<SortedMap<usize, mpsc::Sender<SalvageRequest>>>,
+    pub(crate) lost_ends: watch::Sender<BTreeMap<PartitionKey, Offset>>,
+    salvage_queues: Mutex<BTreeMap<usize, mpsc::Sender<SalvageRequest>>>,
     view: Arc<SharedView>,
     wake: Arc<dyn Fn() + Send + Sync>,
 }

@@ -4,6 +4,7 @@
 //! Each node has one instance. The metadata replica drives it, and every shard reads the images that it
 //! publishes.
 
+use std::collections::BTreeMap;
 use std::error::Error;
 use std::sync::Arc;
 
@@ -15,7 +16,6 @@ use chronik_metadata::{
 use chronik_mutants::{Mutant, is_injected};
 use chronik_replica::{StateMachine, StateMachineError};
 use chronik_security::StoredCredential;
-use chronik_sorted::SortedMap;
 use chronik_wire::batch::BatchView;
 use chronik_wire::level::Level;
 use chronik_wire::types::Offset;
@@ -28,7 +28,7 @@ pub struct MetadataState {
     controller: Mutex<Controller>,
     image: watch::Sender<Arc<MetaImage>>,
     /// For each SCRAM credential, the offset since which this node knows that it has existed without interruption.
-    credential_origins: Mutex<SortedMap<(String, ScramMechanism), Offset>>,
+    credential_origins: Mutex<BTreeMap<(String, ScramMechanism), Offset>>,
 }
 
 impl Default for MetadataState {

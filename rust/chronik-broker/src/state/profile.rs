@@ -1,8 +1,9 @@
 //! Timer profiles: named sets of tick, election and heartbeat intervals. The intervals depend on each other,
 //! so a profile is validated as a whole.
 
+use std::collections::BTreeMap;
+
 use chronik_replica::limits::DISK_STALL_TIMEOUT_MS;
-use chronik_sorted::SortedMap;
 
 /// Kafka's default for `log.retention.check.interval.ms`. The test profile uses it too, because tests write
 /// records with old timestamps that must not be deleted sooner than in Kafka.
@@ -56,7 +57,7 @@ impl Profile {
 
     /// Overrides the timers that the broker configuration sets. The configuration catalogue has already validated each
     /// value by itself. The election timeout is rounded up to whole ticks, and the heartbeat interval down.
-    pub fn with_config(self, config: &SortedMap<String, String>) -> Result<Profile, ProfileError> {
+    pub fn with_config(self, config: &BTreeMap<String, String>) -> Result<Profile, ProfileError> {
         let setting =
             |key: &str, default: u64| config.get(key).and_then(|text| text.parse().ok()).unwrap_or(default);
         let election_ms =
@@ -185,7 +186,7 @@ mod tests {
     #[test]
     fn settings_replace_the_timers_and_are_validated_together() {
         assert_eq!(server_with(&[]), Ok(Profile::SERVER));
-        assert_eq!(Profile::TEST.with_config(&SortedMap::new()), Ok(Profile::TEST));
+        assert_eq!(Profile::TEST.with_config(&BTreeMap::new()), Ok(Profile::TEST));
         let distant = server_with(&[("raft.election.timeout", 2_000), ("node.timeout", 3_000)]).unwrap();
         assert_eq!((distant.election_ticks, distant.peer_timeout_ms), (40, 3_000));
         let fast = server_with(&[("raft.election.timeout", 100), ("raft.heartbeat.interval", 20)]).unwrap();

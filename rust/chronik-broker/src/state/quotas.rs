@@ -10,9 +10,10 @@
 //! If the request version supports THROTTLING_QUOTA_EXCEEDED, partition creations and deletions are rejected
 //! while the balance is negative (KIP-599). Quota entities and their precedence are the same as in Kafka.
 
+use std::collections::BTreeMap;
+
 use chronik_metadata::{MetaImage, QuotaEntity, QuotaEntityKind};
 use chronik_replica::ReachedLimits;
-use chronik_sorted::SortedMap;
 use parking_lot::Mutex;
 
 use crate::limits;
@@ -72,7 +73,7 @@ struct Bucket {
 }
 
 #[derive(Debug, Default)]
-struct Buckets(SortedMap<BucketKey, Bucket>);
+struct Buckets(BTreeMap<BucketKey, Bucket>);
 
 /// The token buckets of a node's clients, shared by all its shards.
 #[derive(Debug, Default)]

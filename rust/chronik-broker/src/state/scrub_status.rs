@@ -1,7 +1,8 @@
 //! The progress and the results of scrubbing on one node.
 
+use std::collections::BTreeSet;
+
 use chronik_replica::SuspectFile;
-use chronik_sorted::SortedSet;
 use chronik_wire::types::PartitionKey;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -33,9 +34,9 @@ pub struct ScrubStatus {
 pub struct SharedScrubStatus {
     status: Mutex<Option<ScrubStatus>>,
     /// The partitions whose running replicas are known to be corrupt.
-    corrupt: Mutex<SortedSet<PartitionKey>>,
+    corrupt: Mutex<BTreeSet<PartitionKey>>,
     /// The files that wait for their verification. The number of the node's files bounds its size.
-    suspects: Mutex<SortedSet<SuspectFile>>,
+    suspects: Mutex<BTreeSet<SuspectFile>>,
     has_suspects: Notify,
     repair_round_ended: Notify,
 }
@@ -50,7 +51,7 @@ impl SharedScrubStatus {
         change(self.status.lock().get_or_insert_default());
     }
 
-    pub(crate) fn set_findings(&self, partitions: SortedSet<PartitionKey>) {
+    pub(crate) fn set_findings(&self, partitions: BTreeSet<PartitionKey>) {
         self.update(|status| status.corrupt_replicas = partitions.len());
         *self.corrupt.lock() = partitions;
     }
@@ -81,7 +82,7 @@ impl SharedScrubStatus {
     }
 
     /// Waits for suspect files, and takes them.
-    pub(crate) async fn take_suspects(&self) -> SortedSet<SuspectFile> {
+    pub(crate) async fn take_suspects(&self) -> BTreeSet<SuspectFile> {
         self.has_suspects.notified().await;
         std::mem::take(&mut self.suspects.lock())
     }

@@ -1,8 +1,9 @@
 //! The replica directories that this node keeps although no replica uses them (see `partitions::unused_data`).
 
+use std::collections::BTreeMap;
+
 use chronik_log::{ReplicaId, SetAsideReason};
 use chronik_metadata::unclean_election::SurveyStatus;
-use chronik_sorted::SortedMap;
 use chronik_wire::types::PartitionKey;
 use parking_lot::Mutex;
 
@@ -18,7 +19,7 @@ pub(crate) struct SetAsideCopy {
 
 /// The set-aside directories of a node. The number of directories on its disk bounds the size.
 #[derive(Debug, Default)]
-pub struct SetAsideData(Mutex<SortedMap<ReplicaId, SetAsideCopy>>);
+pub struct SetAsideData(Mutex<BTreeMap<ReplicaId, SetAsideCopy>>);
 
 impl SetAsideData {
     /// Returns the number and the total size of the directories that are kept for `reason`.

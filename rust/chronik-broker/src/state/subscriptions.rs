@@ -5,7 +5,8 @@
 //!
 //! Tests: tests/api/test_group_waits.py.
 
-use chronik_sorted::SortedMap;
+use std::collections::BTreeMap;
+
 use parking_lot::Mutex;
 
 use crate::limits;
@@ -17,7 +18,7 @@ pub struct Subscriptions(Mutex<Remembered>);
 #[derive(Debug, Default, Clone)]
 struct Remembered {
     /// The topics of each group, with the value of `changes` at which they were stored.
-    groups: SortedMap<String, (u64, Vec<String>)>,
+    groups: BTreeMap<String, (u64, Vec<String>)>,
     changes: u64,
 }
 

@@ -1,8 +1,8 @@
 //! Latency histograms that any thread may update and read.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use chronik_sorted::SortedMap;
 use chronik_wire::api::ApiKey;
 use chronik_wire::error_code::ErrorCode;
 use parking_lot::Mutex;
@@ -46,7 +46,7 @@ pub struct RequestTimings {
     /// Indexed by API key.
     durations: Box<[Histogram]>,
     /// Counts by API name and error code. The size is bounded by the number of APIs and error codes.
-    errors: Mutex<SortedMap<(&'static str, ErrorCode), u64>>,
+    errors: Mutex<BTreeMap<(&'static str, ErrorCode), u64>>,
 }
 
 impl Default for RequestTimings {
@@ -74,7 +74,7 @@ impl RequestTimings {
     }
 
     /// Returns the number of responses with an error, by API name and first error code.
-    pub fn error_counts(&self) -> SortedMap<(&'static str, ErrorCode), u64> {
+    pub fn error_counts(&self) -> BTreeMap<(&'static str, ErrorCode), u64> {
         self.errors.lock().clone()
     }
 }
@@ -84,7 +84,7 @@ impl RequestTimings {
 pub struct RegistryTimings {
     durations: [Histogram; RegistryTimings::METHODS.len()],
     /// Counts by error code. The size is bounded by the number of error codes.
-    errors: Mutex<SortedMap<u32, u64>>,
+    errors: Mutex<BTreeMap<u32, u64>>,
 }
 
 impl RegistryTimings {
@@ -106,7 +106,7 @@ impl RegistryTimings {
     }
 
     /// Returns the number of responses with an error, by error code.
-    pub fn error_counts(&self) -> SortedMap<u32, u64> {
+    pub fn error_counts(&self) -> BTreeMap<u32, u64> {
         self.errors.lock().clone()
     }
 }

@@ -1,10 +1,10 @@
 //! Counts the records and bytes that clients write to and read from each topic at this node.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
 use bytes::Bytes;
-use chronik_sorted::SortedMap;
 use chronik_wire::batch::BatchHeader;
 use chronik_wire::types::TopicId;
 use parking_lot::RwLock;
@@ -29,7 +29,7 @@ pub struct TopicCounters {
 /// The counters of the topics that have had traffic. Only a topic's first batch takes the exclusive lock.
 pub struct TopicTraffic {
     metadata: Arc<MetadataState>,
-    topics: RwLock<SortedMap<TopicId, Arc<TopicCounters>>>,
+    topics: RwLock<BTreeMap<TopicId, Arc<TopicCounters>>>,
 }
 
 impl TopicTraffic {

@@ -1,6 +1,7 @@
 //! Tests of DescribeAcls, CreateAcls and DeleteAcls.
 
-use chronik_sorted::SortedMap;
+use std::collections::BTreeMap;
+
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::create_acls::AclCreation;
 use chronik_wire::messages::delete_acls::DeleteAclsFilter;
@@ -18,7 +19,7 @@ const ALLOW: i8 = 3;
 
 fn cluster_with_authorizer() -> TestCluster {
     let authorizer = "org.apache.kafka.metadata.authorizer.StandardAuthorizer".to_owned();
-    let config = SortedMap::from([
+    let config = BTreeMap::from([
         ("authorizer.class.name".to_owned(), authorizer),
         ("super.users".to_owned(), "User:ANONYMOUS".to_owned()),
     ]);

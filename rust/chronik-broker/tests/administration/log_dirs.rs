@@ -1,6 +1,7 @@
 //! Tests of DescribeLogDirs and AlterReplicaLogDirs.
 
-use chronik_sorted::SortedMap;
+use std::collections::BTreeMap;
+
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::alter_replica_log_dirs::{AlterReplicaLogDir, AlterReplicaLogDirTopic};
 use chronik_wire::messages::describe_log_dirs::DescribableLogDirTopic;
@@ -10,7 +11,7 @@ use chronik_wire::types::NodeId;
 use crate::harness::{Options, TestCluster};
 
 fn cluster_with_two_log_dirs() -> TestCluster {
-    let config = SortedMap::from([("log.dirs".to_owned(), "/data/a,/data/b".to_owned())]);
+    let config = BTreeMap::from([("log.dirs".to_owned(), "/data/a,/data/b".to_owned())]);
     let mut cluster = TestCluster::start(3, &Options { config, ..Options::default() });
     cluster.create_topic("t", 2, &[]);
     cluster.create_topic("u", 1, &[]);
@@ -33,7 +34,7 @@ fn describe_log_dirs_lists_every_replica_with_its_size() {
                 ((name.clone(), replica.partition_index), replica.partition_size)
             })
         });
-        replicas.collect::<SortedMap<_, _>>()
+        replicas.collect::<BTreeMap<_, _>>()
     };
     let before = sizes(&mut cluster, 5, None);
     let names: Vec<_> = before.keys().map(|(name, index)| (name.as_str(), *index)).collect();

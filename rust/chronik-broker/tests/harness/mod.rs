@@ -13,7 +13,7 @@ mod shard;
 pub(crate) use requests::each_request;
 
 use std::cell::RefCell;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::future::Future;
 use std::net::SocketAddr;
 use std::pin::{Pin, pin};
@@ -30,7 +30,6 @@ use chronik_broker::{
 };
 use chronik_log::MemDisk;
 use chronik_replica::{GateMode, Host, HostConfig, ReplicaCounters, ReplicaError};
-use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::api::Request;
 use chronik_wire::header::{decode_response, request_frame};
 use chronik_wire::level::Level;
@@ -65,13 +64,13 @@ pub struct Options {
     /// Makes every read use a ReadIndex round.
     pub rounds_only: bool,
     /// The Kafka broker configuration of every node.
-    pub config: SortedMap<String, String>,
+    pub config: BTreeMap<String, String>,
     /// Whether only leaders serve fetches.
     pub followers_reject_fetches: bool,
     /// The interception rules, which all nodes share.
     pub interceptions: Arc<Interceptions>,
     /// The nodes that emulate the previous release by supporting only its cluster level.
-    pub old_nodes: SortedSet<NodeId>,
+    pub old_nodes: BTreeSet<NodeId>,
     /// Uses the election and peer timeouts of a server, which allow distant nodes.
     pub server_timeouts: bool,
     /// Uses the peer heartbeat and timeout of an embedded cluster, in addition to its Raft timers.
@@ -86,19 +85,19 @@ pub struct Options {
 
 /// A cluster of nodes 1 to n, in racks `rack-1` to `rack-n`.
 pub struct TestCluster {
-    pub nodes: SortedMap<NodeId, TestNode>,
+    pub nodes: BTreeMap<NodeId, TestNode>,
     /// The nodes that the cluster is bootstrapped with.
     initial_members: Vec<NodeId>,
     time: Rc<SteppedTime>,
     tasks: Vec<(NodeId, SteppedTask)>,
-    cut_links: SortedSet<(NodeId, NodeId)>,
+    cut_links: BTreeSet<(NodeId, NodeId)>,
     /// The Raft groups whose messages are dropped on all links.
-    cut_groups: SortedSet<PartitionKey>,
+    cut_groups: BTreeSet<PartitionKey>,
     /// The replicas that neither send nor receive messages.
-    cut_replicas: SortedSet<(PartitionKey, NodeId)>,
-    frozen: SortedSet<NodeId>,
+    cut_replicas: BTreeSet<(PartitionKey, NodeId)>,
+    frozen: BTreeSet<NodeId>,
     /// The links on which delivery is paused, with their in-flight messages.
-    held_links: SortedMap<(NodeId, NodeId), VecDeque<PeerMessage>>,
+    held_links: BTreeMap<(NodeId, NodeId), VecDeque<PeerMessage>>,
     /// The round trip time between any two nodes, in milliseconds.
     pub round_trip_ms: u64,
     /// The only link that has this round trip time. By default, all links have it.
@@ -110,7 +109,7 @@ pub struct TestCluster {
     /// The number of messages that nodes have sent to each other.
     pub peer_messages: u64,
     /// Nodes that are down, with their disks.
-    down: SortedMap<NodeId, MemDisk>,
+    down: BTreeMap<NodeId, MemDisk>,
     pub options: Options,
     restart_count: u64,
     ticked_at_ms: u64,
@@ -140,11 +139,11 @@ impl TestCluster {
             initial_members: ids.clone(),
             time,
             tasks: Vec::new(),
-            cut_links: SortedSet::new(),
-            cut_groups: SortedSet::new(),
-            cut_replicas: SortedSet::new(),
-            frozen: SortedSet::new(),
-            held_links: SortedMap::new(),
+            cut_links: BTreeSet::new(),
+            cut_groups: BTreeSet::new(),
+            cut_replicas: BTreeSet::new(),
+            frozen: BTreeSet::new(),
+            held_links: BTreeMap::new(),
             round_trip_ms: 0,
             slow_link: None,
             in_transit: VecDeque::new(),
@@ -702,8 +701,8 @@ impl TestNode {
     }
 
     /// Returns the values of all broker counters of this node, by name.
-    pub fn counter_values(&self) -> SortedMap<String, u64> {
-        let mut values = SortedMap::new();
+    pub fn counter_values(&self) -> BTreeMap<String, u64> {
+        let mut values = BTreeMap::new();
         self.counters.snapshot(&mut values);
         values
     }

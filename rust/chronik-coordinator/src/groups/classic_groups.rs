@@ -1,8 +1,7 @@
 //! The active coordinator's in-memory state of all classic groups on its partition.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
-
-use chronik_sorted::SortedMap;
 
 use super::classic::ClassicGroup;
 use super::context::Context;
@@ -11,7 +10,7 @@ use super::state::{GroupsState, Membership};
 /// Classic groups by group id.
 #[derive(Debug)]
 pub(crate) struct ClassicGroups {
-    groups: SortedMap<Arc<str>, ClassicGroup>,
+    groups: BTreeMap<Arc<str>, ClassicGroup>,
     /// The sum of [`ClassicGroup::memory_bytes`] over all groups.
     memory_bytes: usize,
 }
@@ -20,7 +19,7 @@ impl ClassicGroups {
     /// Restores the classic groups from the hard state. The caller must then call
     /// [`ClassicGroups::restart_timers`].
     pub(crate) fn from_state(state: &GroupsState) -> ClassicGroups {
-        let mut groups = SortedMap::new();
+        let mut groups = BTreeMap::new();
         for (name, group) in state.groups() {
             if let Membership::Classic(value) = &group.membership {
                 groups.insert(name.clone(), ClassicGroup::from_record(name.clone(), value));

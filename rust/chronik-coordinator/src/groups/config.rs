@@ -1,10 +1,10 @@
 //! The group coordinator's settings, parsed from the broker configuration.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use chronik_metadata::MetaImage;
 use chronik_metadata::group_settings::{BoundedGroupSetting, BrokerValues};
-use chronik_sorted::SortedMap;
 use chronik_wire::types::NodeId;
 
 /// The limits and defaults for groups, together with the current metadata image.
@@ -141,7 +141,7 @@ impl GroupsConfig {
     pub fn from_image(
         image: &Arc<MetaImage>,
         node: NodeId,
-        static_config: &SortedMap<String, String>,
+        static_config: &BTreeMap<String, String>,
     ) -> GroupsConfig {
         let source = BrokerValues { image, node, static_config };
         let minute_ms = 60_000;
@@ -172,7 +172,7 @@ impl GroupsConfig {
     }
 
     /// Returns a group's configuration overrides.
-    pub(super) fn group_overrides(&self, group: &str) -> &SortedMap<String, String> {
+    pub(super) fn group_overrides(&self, group: &str) -> &BTreeMap<String, String> {
         self.topics.group_overrides(group)
     }
 

@@ -1,9 +1,9 @@
 //! The context in which the group coordinator handles one request or timer: the configuration, the hard
 //! state, the timers, and the output that collects records and replies.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::types::Offset;
 
 use super::config::GroupsConfig;
@@ -24,15 +24,15 @@ pub(crate) struct Context<'a> {
     pub(crate) timers: &'a mut Timers,
     /// For each consumer or share group, the offset of the metadata image against which its subscribed topics
     /// were last checked.
-    pub(crate) checked_image_offsets: &'a mut SortedMap<Arc<str>, Offset>,
+    pub(crate) checked_image_offsets: &'a mut BTreeMap<Arc<str>, Offset>,
     pub(crate) pattern_filters: &'a mut PatternFilters,
     /// For each share group that is waiting for share-partition state to be initialized, when that was last
     /// requested, on the broker clock.
-    pub(crate) initializing_since_ms: &'a mut SortedMap<Arc<str>, i64>,
+    pub(crate) initializing_since_ms: &'a mut BTreeMap<Arc<str>, i64>,
     /// The soft state of streams groups that have members.
-    pub(crate) streams: &'a mut SortedMap<Arc<str>, StreamsSoftState>,
+    pub(crate) streams: &'a mut BTreeMap<Arc<str>, StreamsSoftState>,
     /// The KIP-848 members, as group and member id, that must revoke all partitions at their next heartbeat.
-    pub(crate) forced_revocations: &'a mut SortedSet<(Arc<str>, Arc<str>)>,
+    pub(crate) forced_revocations: &'a mut BTreeSet<(Arc<str>, Arc<str>)>,
     pub(crate) expired_groups: &'a mut ExpiredGroups,
     pub(crate) output: &'a mut OutputBuilder,
     pub(crate) inputs: Inputs,

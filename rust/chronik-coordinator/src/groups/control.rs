@@ -3,9 +3,8 @@
 //!
 //! Tests: tests/api/test_group_control.py.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
-
-use chronik_sorted::SortedSet;
 
 use super::classic::{ClassicGroup, ClassicState};
 use super::classic_groups::ClassicGroups;
@@ -64,7 +63,7 @@ pub(super) fn select_members(
     let matching = members.iter().filter(|(_, client)| client_id.is_none_or(|id| id == client.as_str()));
     let selected: Vec<Arc<str>> = matching.map(|(id, _)| Arc::clone(id)).collect();
     if selected.is_empty() {
-        let known: SortedSet<&String> = members.iter().map(|(_, client)| *client).collect();
+        let known: BTreeSet<&String> = members.iter().map(|(_, client)| *client).collect();
         return Err(GroupControlError::UnknownClient { known: known.into_iter().cloned().collect() });
     }
     Ok(selected)

@@ -4,9 +4,9 @@
 //! It validates each request and dispatches it to the module that handles it. Records that the module writes
 //! are applied to the hard state immediately, and are returned in the output together with the replies.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::Offset;
 
@@ -33,11 +33,11 @@ pub struct Groups {
     capacity: Capacity,
     classics: ClassicGroups,
     timers: Timers,
-    checked_image_offsets: SortedMap<Arc<str>, Offset>,
+    checked_image_offsets: BTreeMap<Arc<str>, Offset>,
     pattern_filters: PatternFilters,
-    initializing_since_ms: SortedMap<Arc<str>, i64>,
-    streams: SortedMap<Arc<str>, StreamsSoftState>,
-    forced_revocations: SortedSet<(Arc<str>, Arc<str>)>,
+    initializing_since_ms: BTreeMap<Arc<str>, i64>,
+    streams: BTreeMap<Arc<str>, StreamsSoftState>,
+    forced_revocations: BTreeSet<(Arc<str>, Arc<str>)>,
     expired_groups: ExpiredGroups,
     cleanup: CleanupSchedule,
     /// The broker clock at the most recent call.
@@ -89,11 +89,11 @@ impl Coordinator for Groups {
             config,
             state,
             timers: Timers::default(),
-            checked_image_offsets: SortedMap::new(),
+            checked_image_offsets: BTreeMap::new(),
             pattern_filters: PatternFilters::new(),
-            initializing_since_ms: SortedMap::new(),
-            streams: SortedMap::new(),
-            forced_revocations: SortedSet::new(),
+            initializing_since_ms: BTreeMap::new(),
+            streams: BTreeMap::new(),
+            forced_revocations: BTreeSet::new(),
             expired_groups: ExpiredGroups::default(),
             now_ms: inputs.now_ms,
         };

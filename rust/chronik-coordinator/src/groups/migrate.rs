@@ -6,11 +6,11 @@
 //! group are told to rejoin with the classic protocol's error codes. An empty group is converted regardless
 //! of the migration policy.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use chronik_metadata::MetaImage;
-use chronik_sorted::SortedMap;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::consumer_protocol::{ConsumerProtocolAssignment, TopicPartition};
 use chronik_wire::messages::group_records::{
@@ -184,7 +184,7 @@ pub(crate) fn resolve_topic_ids(image: &MetaImage, partitions: &[TopicPartition]
 
 /// Encodes a classic member's assignment in the consumer protocol version that the member uses.
 pub(crate) fn encode_classic_assignment(image: &MetaImage, member: &Member) -> Bytes {
-    let list = |(topic, partitions): (_, &chronik_sorted::SortedSet<i32>)| {
+    let list = |(topic, partitions): (_, &std::collections::BTreeSet<i32>)| {
         image.topic_by_id(topic).map(|topic| TopicPartition {
             topic: topic.name.to_string(),
             partitions: partitions.iter().copied().collect(),
@@ -250,7 +250,7 @@ pub(crate) fn downgrade_to_classic(
     let generation = consumer.epoch;
     let is_reconciled = |member: &Member| member.epoch == generation && member.state == MemberState::Stable;
     let is_stable = leaving.is_empty() && consumer.members.values().all(is_reconciled);
-    let members: SortedMap<Arc<str>, ClassicMember> = consumer
+    let members: BTreeMap<Arc<str>, ClassicMember> = consumer
         .members
         .iter()
         .filter(|(id, _)| !leaving.contains(id))

@@ -1,7 +1,8 @@
 //! Sets of partitions for assignments. They are keyed by topic or, for the tasks of a streams group, by
 //! subtopology.
 
-use chronik_sorted::{SortedMap, SortedSet};
+use std::collections::{BTreeMap, BTreeSet};
+
 use chronik_wire::messages::group_records::AssignedTopicPartitions;
 use chronik_wire::types::TopicId;
 
@@ -10,11 +11,11 @@ pub(crate) type Partitions = PartitionSet<TopicId>;
 
 /// A set of partition numbers, grouped by a key such as a topic id. No key maps to an empty set.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct PartitionSet<K>(SortedMap<K, SortedSet<i32>>);
+pub(crate) struct PartitionSet<K>(BTreeMap<K, BTreeSet<i32>>);
 
 impl<K> Default for PartitionSet<K> {
     fn default() -> Self {
-        PartitionSet(SortedMap::new())
+        PartitionSet(BTreeMap::new())
     }
 }
 
@@ -26,7 +27,7 @@ impl Partitions {
 
     /// Converts the set to the lists of a record. The lists are sorted, so equal sets encode to equal bytes.
     pub(crate) fn to_record(&self) -> Vec<AssignedTopicPartitions> {
-        let list = |(topic_id, partitions): (&TopicId, &SortedSet<i32>)| AssignedTopicPartitions {
+        let list = |(topic_id, partitions): (&TopicId, &BTreeSet<i32>)| AssignedTopicPartitions {
             topic_id: *topic_id,
             partitions: partitions.iter().copied().collect(),
         };
@@ -34,7 +35,7 @@ impl Partitions {
     }
 
     /// Iterates over the topics, each with its partitions.
-    pub(crate) fn iter_by_topic(&self) -> impl Iterator<Item = (TopicId, &SortedSet<i32>)> + '_ {
+    pub(crate) fn iter_by_topic(&self) -> impl Iterator<Item = (TopicId, &BTreeSet<i32>)> + '_ {
         self.0.iter().map(|(topic, partitions)| (*topic, partitions))
     }
 }
@@ -53,7 +54,7 @@ impl<K: Ord + Clone> PartitionSet<K> {
 
     /// Returns the number of partitions across all keys.
     pub(crate) fn len(&self) -> usize {
-        self.0.values().map(SortedSet::len).sum()
+        self.0.values().map(BTreeSet::len).sum()
     }
 
     pub(crate) fn contains(&self, key: &K, partition: i32) -> bool {
@@ -72,7 +73,7 @@ impl<K: Ord + Clone> PartitionSet<K> {
     }
 
     /// Iterates over the keys, each with its partitions.
-    pub(crate) fn iter_by_key(&self) -> impl Iterator<Item = (&K, &SortedSet<i32>)> + '_ {
+    pub(crate) fn iter_by_key(&self) -> impl Iterator<Item = (&K, &BTreeSet<i32>)> + '_ {
         self.0.iter()
     }
 

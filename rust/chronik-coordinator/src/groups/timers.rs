@@ -1,9 +1,8 @@
 //! The timers of all groups, on the broker clock. Timers with the same deadline fire in an order that does
 //! not depend on when they were set.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-
-use chronik_sorted::{SortedMap, SortedSet};
 
 /// The kind of a timer. Per-member timers hold the member id.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -27,8 +26,8 @@ pub(crate) enum Timer {
 /// The timers of all groups, with at most one of each kind per group or member.
 #[derive(Debug, Default)]
 pub(crate) struct Timers {
-    by_time: SortedSet<(i64, Arc<str>, Timer)>,
-    by_group: SortedMap<(Arc<str>, Timer), i64>,
+    by_time: BTreeSet<(i64, Arc<str>, Timer)>,
+    by_group: BTreeMap<(Arc<str>, Timer), i64>,
 }
 
 impl Timers {

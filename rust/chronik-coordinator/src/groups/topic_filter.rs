@@ -1,12 +1,11 @@
 //! Restricts regex subscriptions to the topics that a client is authorized to describe.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
-use chronik_sorted::SortedMap;
-
 /// By group and member id, the filter from the last heartbeat of each member that subscribes with a pattern.
-pub(crate) type PatternFilters = SortedMap<Arc<str>, SortedMap<Arc<str>, TopicFilter>>;
+pub(crate) type PatternFilters = BTreeMap<Arc<str>, BTreeMap<Arc<str>, TopicFilter>>;
 
 type TopicPredicate = dyn Fn(&str) -> bool + Send + Sync;
 

@@ -3,9 +3,8 @@
 //! A subject is deleted by one record per version. Confluent's `DELETE_SUBJECT` record is not used, because its effect
 //! depends on which versions compaction has left before it.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
-
-use chronik_sorted::SortedSet;
 
 use super::command::Outcome;
 use super::error::{RegistryError, code};
@@ -65,7 +64,7 @@ impl RegistryState {
         permanent: bool,
     ) -> Planned {
         self.check_writable(name)?;
-        let numbers: SortedSet<i32> = versions.iter().map(|version| version.number).collect();
+        let numbers: BTreeSet<i32> = versions.iter().map(|version| version.number).collect();
         for version in &versions {
             self.check_unreferenced(version, &numbers, permanent)?;
         }
@@ -96,7 +95,7 @@ impl RegistryState {
     fn check_unreferenced(
         &self,
         version: &Version,
-        deleted: &SortedSet<i32>,
+        deleted: &BTreeSet<i32>,
         permanent: bool,
     ) -> Result<(), RegistryError> {
         let remains = |other: &Version| other.subject != version.subject || !deleted.contains(&other.number);

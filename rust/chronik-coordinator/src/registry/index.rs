@@ -1,8 +1,7 @@
 //! A secondary index over the versions of all subjects.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
-
-use chronik_sorted::SortedMap;
 
 use super::names;
 use super::schema::Version;
@@ -13,11 +12,11 @@ type Position<K> = (K, Arc<str>, Arc<str>, i32);
 /// Finds the versions that have a value `K`, such as an id. The first result of each query takes logarithmic time,
 /// however many subjects share the value.
 #[derive(Debug, Clone)]
-pub(super) struct Index<K>(SortedMap<Position<K>, Arc<Version>>);
+pub(super) struct Index<K>(BTreeMap<Position<K>, Arc<Version>>);
 
 impl<K> Default for Index<K> {
     fn default() -> Self {
-        Index(SortedMap::new())
+        Index(BTreeMap::new())
     }
 }
 

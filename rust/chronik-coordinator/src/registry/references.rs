@@ -1,8 +1,7 @@
 //! Resolves a schema's references, directly and indirectly, to the versions that they name.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
-
-use chronik_sorted::SortedSet;
 
 use super::error::RegistryError;
 use super::schema::{Reference, Version};
@@ -19,7 +18,7 @@ pub struct Dependency {
 
 struct Resolver<'a> {
     state: &'a RegistryState,
-    names: SortedSet<&'a str>,
+    names: BTreeSet<&'a str>,
     bytes: usize,
     resolved: Vec<Dependency>,
 }
@@ -65,7 +64,7 @@ impl RegistryState {
         context: &str,
         references: &[Reference],
     ) -> Result<Vec<Dependency>, RegistryError> {
-        let mut resolver = Resolver { state: self, names: SortedSet::new(), bytes: 0, resolved: Vec::new() };
+        let mut resolver = Resolver { state: self, names: BTreeSet::new(), bytes: 0, resolved: Vec::new() };
         resolver.visit(context, references)?;
         Ok(resolver.resolved)
     }

@@ -1,10 +1,10 @@
 //! A schema as the registry stores it, and the version of a subject that uses it.
 
 use std::cmp::Ordering;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
-use chronik_sorted::{SortedMap, SortedSet};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::value::RawValue;
 
@@ -74,13 +74,13 @@ pub struct Reference {
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Metadata {
     /// The tags of each field path.
-    #[serde(default, skip_serializing_if = "SortedMap::is_empty")]
-    pub tags: SortedMap<String, SortedSet<String>>,
-    #[serde(default, skip_serializing_if = "SortedMap::is_empty")]
-    pub properties: SortedMap<String, String>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub tags: BTreeMap<String, BTreeSet<String>>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub properties: BTreeMap<String, String>,
     /// The names of the properties that clients must not log.
-    #[serde(default, skip_serializing_if = "SortedSet::is_empty")]
-    pub sensitive: SortedSet<String>,
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub sensitive: BTreeSet<String>,
 }
 
 /// The rules that clients run on records, as JSON. The registry stores them and never runs them.

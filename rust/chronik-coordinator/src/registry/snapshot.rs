@@ -4,8 +4,9 @@
 //! Both have one layout: a kind byte, the end offset, and records until the end. A record is a key and a value, each
 //! with a 32-bit length; the length of a tombstone's value is -1.
 
+use std::collections::BTreeSet;
+
 use bytes::{BufMut, Bytes};
-use chronik_sorted::SortedSet;
 use chronik_wire::codec::{DecodeError, Reader};
 use chronik_wire::types::Offset;
 
@@ -67,7 +68,7 @@ impl RegistryState {
             return self.snapshot();
         }
         let changed = recent.iter().rev().take_while(|(offset, _)| *offset >= from.0);
-        self.encode(KIND_CHANGES, changed.map(|(_, key)| key.clone()).collect::<SortedSet<_>>().into_iter())
+        self.encode(KIND_CHANGES, changed.map(|(_, key)| key.clone()).collect::<BTreeSet<_>>().into_iter())
     }
 
     /// Applies the result of [`RegistryState::changes_since`].

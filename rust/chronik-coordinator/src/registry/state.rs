@@ -1,9 +1,8 @@
 //! The registry's hard state, and the queries on it. Subjects and scopes are qualified (see `names`).
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::types::Offset;
 
 use super::association::{Association, AssociationKey, AssociationType};
@@ -20,8 +19,8 @@ use crate::coordinator::CoordinatorRecord;
 /// The versions of one subject. There is at least one, which may be soft-deleted.
 #[derive(Debug, Clone, Default)]
 pub struct Subject {
-    versions: SortedMap<i32, Arc<Version>>,
-    live: SortedSet<i32>,
+    versions: BTreeMap<i32, Arc<Version>>,
+    live: BTreeSet<i32>,
     /// A checksum of the live versions that does not depend on the order in which they were applied.
     checksum: u128,
 }
@@ -74,11 +73,11 @@ impl Subject {
 /// The contents of the registry.
 #[derive(Debug, Clone, Default)]
 pub struct RegistryState {
-    subjects: SortedMap<Arc<str>, Subject>,
-    configs: SortedMap<String, Config>,
-    modes: SortedMap<String, Mode>,
-    contexts: SortedMap<String, Context>,
-    associations: SortedMap<AssociationKey, Association>,
+    subjects: BTreeMap<Arc<str>, Subject>,
+    configs: BTreeMap<String, Config>,
+    modes: BTreeMap<String, Mode>,
+    contexts: BTreeMap<String, Context>,
+    associations: BTreeMap<AssociationKey, Association>,
     by_id: Index<i32>,
     by_guid: Index<Guid>,
     by_fingerprint: Index<Guid>,

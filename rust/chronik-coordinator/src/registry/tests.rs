@@ -1,7 +1,8 @@
 //! Tests of the registry's state machine. `tests/registry/` in the Python suite covers the rules of the REST API.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
-use chronik_sorted::SortedMap;
 use chronik_wire::codec::DecodeErrorKind;
 use chronik_wire::types::Offset;
 use proptest::prelude::*;
@@ -82,7 +83,7 @@ impl Registry {
 
     /// Replays the last record of each key, without tombstones.
     fn replay_compacted(&self) -> RegistryState {
-        let last: SortedMap<&Bytes, usize> = self.log.iter().map(|record| &record.key).zip(0..).collect();
+        let last: BTreeMap<&Bytes, usize> = self.log.iter().map(|record| &record.key).zip(0..).collect();
         let mut state = RegistryState::default();
         for (offset, record) in self.log.iter().enumerate() {
             if last[&record.key] == offset && record.value.is_some() {

@@ -3,15 +3,15 @@
 //! Sizes are taken from the records as they are written or read, because encoding a large schema again would delay the
 //! shard.
 
-use chronik_sorted::SortedMap;
+use std::collections::BTreeMap;
 
 use super::names;
 use super::record::Key;
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Usage {
-    records: SortedMap<Key, usize>,
-    topics: SortedMap<String, usize>,
+    records: BTreeMap<Key, usize>,
+    topics: BTreeMap<String, usize>,
     total: usize,
 }
 
@@ -55,7 +55,7 @@ fn topic_of(key: &Key) -> Option<&str> {
     }
 }
 
-fn set_or_remove<K: Ord>(sizes: &mut SortedMap<K, usize>, key: K, bytes: usize) {
+fn set_or_remove<K: Ord>(sizes: &mut BTreeMap<K, usize>, key: K, bytes: usize) {
     if bytes == 0 {
         sizes.remove(&key);
     } else {

@@ -4,9 +4,9 @@
 //! archived) never changes, and the delivery count of an available record never decreases. A duplicate or
 //! delayed write therefore cannot undo progress.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 
-use chronik_sorted::SortedMap;
 use chronik_wire::types::Offset;
 
 /// The persisted state of a record. Kafka's Acquired state is not persisted; only the partition leader knows
@@ -96,7 +96,7 @@ pub fn count_complete_records(batches: &[StateBatch], start: Offset) -> i64 {
 
 /// Disjoint offset ranges, keyed by first offset. The value is the exclusive end and the delivery state.
 #[derive(Default)]
-struct DeliveryStates(SortedMap<i64, (i64, Delivery)>);
+struct DeliveryStates(BTreeMap<i64, (i64, Delivery)>);
 
 impl DeliveryStates {
     fn merge(&mut self, offsets: Range<i64>, delivery: Delivery) {
@@ -193,7 +193,7 @@ mod tests {
             updates in proptest::collection::vec(any_batch(), 0..6),
             start in 0_i64..10,
         ) {
-            let mut table: SortedMap<i64, Delivery> = SortedMap::new();
+            let mut table: BTreeMap<i64, Delivery> = BTreeMap::new();
             for state_batch in existing.iter().chain(&updates) {
                 for offset in state_batch.first.0.max(start)..=state_batch.last.0 {
                     let delivery = (state_batch.state, state_batch.delivery_count);
@@ -204,7 +204,7 @@ mod tests {
                 }
             }
             let result = merge_batches(&existing, &updates, Offset(start));
-            let flat: SortedMap<i64, Delivery> = result
+            let flat: BTreeMap<i64, Delivery> = result
                 .iter()
                 .flat_map(|item| (item.first.0..=item.last.0).map(|offset| (offset, (item.state, item.delivery_count))))
                 .collect();

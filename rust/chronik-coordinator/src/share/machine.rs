@@ -5,10 +5,10 @@
 //! earlier leaders. It then writes its changes under that epoch. Reinitializing the state with a higher state
 //! epoch fences every leader that has not read it since.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use chronik_metadata::MetaImage;
-use chronik_sorted::SortedMap;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::{LeaderEpoch, NodeId, Offset};
 
@@ -47,7 +47,7 @@ impl ShareConfig {
     pub fn from_image(
         image: &Arc<MetaImage>,
         node: NodeId,
-        static_config: &SortedMap<String, String>,
+        static_config: &BTreeMap<String, String>,
     ) -> ShareConfig {
         let name = "share.coordinator.snapshot.update.records.per.snapshot";
         let value =

@@ -4,11 +4,11 @@
 //! Every replica builds it from the log. This module also encodes its snapshot, and must not depend on
 //! requests or clocks.
 
+use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use chronik_sorted::SortedMap;
 use chronik_wire::codec::DecodeError;
 use chronik_wire::coded::{self, Coded, coded_by_number, coded_struct};
 use chronik_wire::types::{LeaderEpoch, Offset, PartitionIndex, TopicId};
@@ -26,7 +26,7 @@ const SNAPSHOT_VERSION: u8 = 1;
 /// The states of all share-partitions that one partition of `__share_group_state` stores.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ShareStates {
-    states: SortedMap<ShareKey, Arc<ShareState>>,
+    states: BTreeMap<ShareKey, Arc<ShareState>>,
     /// The sum of [`estimate_snapshot_bytes`] over all states.
     bytes: usize,
 }
@@ -154,7 +154,7 @@ impl CoordinatorState for ShareStates {
     }
 
     fn restore(snapshot: &Bytes) -> Result<Self, DecodeError> {
-        let states: SortedMap<ShareKey, Arc<ShareState>> =
+        let states: BTreeMap<ShareKey, Arc<ShareState>> =
             coded::decode_versioned(snapshot, SNAPSHOT_VERSION, "snapshot", limits::SNAPSHOT_BYTES_MAX)?;
         if !states.values().all(|state| state.has_normalized_batches()) {
             return Err(DecodeError::inconsistent("batches are not in ascending order"));

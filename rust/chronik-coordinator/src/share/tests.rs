@@ -1,10 +1,10 @@
 //! Tests of the share coordinator: epoch fencing, the records that it writes, and the state restored from
 //! them.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use chronik_metadata::MetaImage;
-use chronik_sorted::SortedMap;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::{LeaderEpoch, NodeId, Offset, PartitionIndex, TopicId};
 
@@ -240,10 +240,10 @@ fn invalid_requests_are_rejected() {
 #[test]
 fn snapshot_interval_has_the_kafka_key_and_default() {
     let image = Arc::new(MetaImage::default());
-    let with = |statics: SortedMap<String, String>| ShareConfig::from_image(&image, NodeId(1), &statics);
-    assert_eq!(with(SortedMap::new()).updates_per_snapshot, 500);
+    let with = |statics: BTreeMap<String, String>| ShareConfig::from_image(&image, NodeId(1), &statics);
+    assert_eq!(with(BTreeMap::new()).updates_per_snapshot, 500);
     let name = "share.coordinator.snapshot.update.records.per.snapshot";
-    assert_eq!(with(SortedMap::from([(name.to_owned(), "7".to_owned())])).updates_per_snapshot, 7);
+    assert_eq!(with(BTreeMap::from([(name.to_owned(), "7".to_owned())])).updates_per_snapshot, 7);
 }
 
 #[test]

@@ -1,9 +1,9 @@
 //! The broker configuration that the transaction coordinator uses.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use chronik_metadata::MetaImage;
-use chronik_sorted::SortedMap;
 use chronik_wire::types::NodeId;
 
 use super::limits;
@@ -43,7 +43,7 @@ impl TransactionsConfig {
     pub fn from_image(
         image: &Arc<MetaImage>,
         node: NodeId,
-        static_config: &SortedMap<String, String>,
+        static_config: &BTreeMap<String, String>,
     ) -> TransactionsConfig {
         // The configuration catalogue has validated the values. Fall back to the default if one still does
         // not parse.
@@ -68,8 +68,8 @@ mod tests {
     fn broker_config_overrides_the_kafka_defaults() {
         let image = Arc::new(MetaImage::default());
         let config = |statics| TransactionsConfig::from_image(&image, NodeId(1), &statics);
-        assert_eq!(config(SortedMap::new()), TransactionsConfig::default());
-        let set = config(SortedMap::from([
+        assert_eq!(config(BTreeMap::new()), TransactionsConfig::default());
+        let set = config(BTreeMap::from([
             ("transaction.max.timeout.ms".to_owned(), "5000".to_owned()),
             ("transactional.id.expiration.ms".to_owned(), "60000".to_owned()),
         ]));

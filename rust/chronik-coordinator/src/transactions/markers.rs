@@ -1,10 +1,10 @@
 //! Tracks the markers of prepared transactions: those that the broker must write, those that it has not yet
 //! reported as written, and the EndTxn requests that wait for them.
 
+use std::collections::BTreeMap;
 use std::mem;
 use std::sync::Arc;
 
-use chronik_sorted::SortedMap;
 use chronik_wire::types::PartitionIndex;
 
 use super::transaction::{Partitions, Transaction, TransactionStatus};
@@ -14,7 +14,7 @@ use crate::coordinator::{MarkerRequest, RequestId};
 #[derive(Debug, Default)]
 pub(crate) struct PendingMarkers {
     /// The prepared transactions, by transactional ID.
-    transactions: SortedMap<Arc<str>, PreparedTransaction>,
+    transactions: BTreeMap<Arc<str>, PreparedTransaction>,
     requests: Vec<MarkerRequest>,
 }
 

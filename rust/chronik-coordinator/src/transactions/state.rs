@@ -4,10 +4,10 @@
 //! Every replica builds it from the log. This module also encodes its snapshot, and must not depend on
 //! requests or clocks.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use chronik_sorted::SortedMap;
 use chronik_wire::codec::DecodeError;
 use chronik_wire::coded::{self, Coded, coded_by_number, coded_struct};
 use chronik_wire::types::Offset;
@@ -22,7 +22,7 @@ const SNAPSHOT_VERSION: u8 = 1;
 /// The states of all transactional IDs that one partition of `__transaction_state` stores.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct TransactionsState {
-    transactions: SortedMap<Arc<str>, Arc<Transaction>>,
+    transactions: BTreeMap<Arc<str>, Arc<Transaction>>,
     /// The sum of [`estimate_snapshot_bytes`] over all transactional IDs.
     bytes: usize,
     /// The sum of [`overhead_bytes`] over all transactional IDs.
@@ -133,7 +133,7 @@ impl CoordinatorState for TransactionsState {
     }
 
     fn restore(snapshot: &Bytes) -> Result<Self, DecodeError> {
-        let transactions: SortedMap<Arc<str>, Arc<Transaction>> =
+        let transactions: BTreeMap<Arc<str>, Arc<Transaction>> =
             coded::decode_versioned(snapshot, SNAPSHOT_VERSION, "snapshot", limits::SNAPSHOT_BYTES_MAX)?;
         let bytes = transactions
             .iter()

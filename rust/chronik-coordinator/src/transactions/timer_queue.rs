@@ -4,15 +4,14 @@
 //! for the markers of a prepared transaction, or an idle transactional ID expires. These statuses exclude
 //! each other, so one deadline is enough.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-
-use chronik_sorted::{SortedMap, SortedSet};
 
 /// Deadlines on the broker clock, in milliseconds.
 #[derive(Debug, Default)]
 pub(crate) struct TimerQueue {
-    by_time: SortedSet<(i64, Arc<str>)>,
-    by_id: SortedMap<Arc<str>, i64>,
+    by_time: BTreeSet<(i64, Arc<str>)>,
+    by_id: BTreeMap<Arc<str>, i64>,
 }
 
 impl TimerQueue {

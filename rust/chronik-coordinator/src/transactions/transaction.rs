@@ -8,9 +8,9 @@
 //! on (KIP-890), every commit or abort bumps the epoch, and the markers carry the new one. That fences the
 //! producer's earlier requests, so a delayed write cannot become part of the next transaction.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use chronik_sorted::SortedSet;
 use chronik_wire::types::PartitionIndex;
 
 /// The sentinel for an absent producer ID.
@@ -26,7 +26,7 @@ pub(crate) const LAST_USABLE_EPOCH: i16 = i16::MAX - 1;
 pub(crate) const TRANSACTION_VERSION_2: i16 = 2;
 
 /// A sorted set of topic names and partition indexes.
-pub(crate) type Partitions = SortedSet<(Arc<str>, PartitionIndex)>;
+pub(crate) type Partitions = BTreeSet<(Arc<str>, PartitionIndex)>;
 
 /// The status of a transaction. Kafka's `Dead` and `PrepareEpochFence` are transient states that it never
 /// writes to its log; this coordinator expires and fences in one step and does not need them.

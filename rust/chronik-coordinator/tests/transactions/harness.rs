@@ -3,6 +3,7 @@
 //! Every appended record is committed immediately and applied to the follower. After every input, the
 //! follower's snapshot must equal the coordinator's byte for byte, so every test also checks the records.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use chronik_coordinator::coordinator::{
@@ -12,7 +13,6 @@ use chronik_coordinator::transactions::{
     TransactionCoordinator, TransactionReply, TransactionRequest, TransactionStatus, TransactionsConfig,
     TransactionsState,
 };
-use chronik_sorted::SortedMap;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::add_offsets_to_txn::AddOffsetsToTxnRequest;
 use chronik_wire::messages::add_partitions_to_txn::{AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction};
@@ -39,7 +39,7 @@ pub(crate) struct TestBroker {
     pub(crate) config: TransactionsConfig,
     pub(crate) now_ms: i64,
     pub(crate) marker_requests: Vec<MarkerRequest>,
-    pub(crate) replies: SortedMap<RequestId, TransactionReply>,
+    pub(crate) replies: BTreeMap<RequestId, TransactionReply>,
     pub(crate) records: usize,
     last_request_id: u64,
     fresh_producer_id: i64,
@@ -63,7 +63,7 @@ impl TestBroker {
             config,
             now_ms,
             marker_requests,
-            replies: SortedMap::new(),
+            replies: BTreeMap::new(),
             records: 0,
             last_request_id: 0,
             fresh_producer_id: 7_000,

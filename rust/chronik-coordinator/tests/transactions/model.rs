@@ -14,6 +14,8 @@
 //! - A fenced producer never succeeds again.
 //! - No request gets two replies, and no producer is left waiting at the end.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use chronik_coordinator::coordinator::{
     Coordinator, CoordinatorBatch, CoordinatorState, MarkerRequest, Output, RequestId,
 };
@@ -21,7 +23,6 @@ use chronik_coordinator::transactions::{
     TransactionCoordinator, TransactionReply, TransactionRequest, TransactionStatus, TransactionsConfig,
     TransactionsState,
 };
-use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::Offset;
 use proptest::collection::vec;
@@ -64,7 +65,7 @@ struct ProducerState {
 
 #[derive(Debug, Default)]
 struct Partition {
-    producers: SortedMap<i64, ProducerState>,
+    producers: BTreeMap<i64, ProducerState>,
     log: Vec<Entry>,
 }
 
@@ -108,8 +109,8 @@ impl Partition {
 enum Stage {
     Uninitialized,
     Ready(Producer),
-    Adding { producer: Producer, uid: TransactionUid, partition: i32, added: SortedSet<i32> },
-    Open { producer: Producer, uid: TransactionUid, added: SortedSet<i32> },
+    Adding { producer: Producer, uid: TransactionUid, partition: i32, added: BTreeSet<i32> },
+    Open { producer: Producer, uid: TransactionUid, added: BTreeSet<i32> },
     Ending { producer: Producer, uid: TransactionUid, commit: bool },
     Fenced,
 }
@@ -146,11 +147,11 @@ struct Simulation {
     reports: Vec<MarkerWrite>,
     partitions: Vec<Partition>,
     clients: Vec<Client>,
-    requests: SortedMap<RequestId, (usize, TransactionRequest)>,
-    owners: SortedMap<&'static str, usize>,
-    commit_requested: SortedSet<TransactionUid>,
-    acknowledged: SortedMap<TransactionUid, bool>,
-    replied: SortedSet<RequestId>,
+    requests: BTreeMap<RequestId, (usize, TransactionRequest)>,
+    owners: BTreeMap<&'static str, usize>,
+    commit_requested: BTreeSet<TransactionUid>,
+    acknowledged: BTreeMap<TransactionUid, bool>,
+    replied: BTreeSet<RequestId>,
     last_request_id: u64,
     last_producer_id: i64,
     last_uid: TransactionUid,
@@ -178,11 +179,11 @@ impl Simulation {
             reports: Vec::new(),
             partitions: (0..PARTITIONS).map(|_| Partition::default()).collect(),
             clients: Vec::new(),
-            requests: SortedMap::new(),
-            owners: SortedMap::new(),
-            commit_requested: SortedSet::new(),
-            acknowledged: SortedMap::new(),
-            replied: SortedSet::new(),
+            requests: BTreeMap::new(),
+            owners: BTreeMap::new(),
+            commit_requested: BTreeSet::new(),
+            acknowledged: BTreeMap::new(),
+            replied: BTreeSet::new(),
             last_request_id: 0,
             last_producer_id: 0,
             last_uid: 0,
@@ -378,7 +379,7 @@ impl Simulation {
             Stage::Uninitialized => self.send(client, init_request(id, None)),
             Stage::Ready(producer) => {
                 self.last_uid += 1;
-                let (uid, added) = (self.last_uid, SortedSet::new());
+                let (uid, added) = (self.last_uid, BTreeSet::new());
                 self.clients[client].stage = Stage::Adding { producer, uid, partition, added };
             }
             Stage::Adding { producer, partition, .. } => {
@@ -508,7 +509,7 @@ impl Simulation {
     }
 
     fn check_outcomes(&self) {
-        let mut outcomes: SortedMap<TransactionUid, bool> = SortedMap::new();
+        let mut outcomes: BTreeMap<TransactionUid, bool> = BTreeMap::new();
         for partition in &self.partitions {
             for (uid, outcome) in partition.transaction_outcomes() {
                 let commit = outcome.unwrap_or_else(|| panic!("transaction {uid} hangs"));

@@ -8,7 +8,7 @@
 //! An `acks=1` acknowledgement proves a bound only if the history shows that the record was not lost, and only for
 //! responses that claim that no further record exists.
 
-use chronik_sorted::SortedMap;
+use std::collections::BTreeMap;
 
 use super::indexed_history::{EventId, IndexedHistory, PartitionEvents};
 use super::registers::{MaxRegister, MinAfterRegister, Proof};
@@ -115,8 +115,8 @@ impl OffsetBounds {
         transactions: &Transactions,
         partition: &PartitionEvents,
         values: &Values<'_>,
-    ) -> SortedMap<TransactionId, OpenTransactionSpan> {
-        let mut spans: SortedMap<TransactionId, OpenTransactionSpan> = SortedMap::new();
+    ) -> BTreeMap<TransactionId, OpenTransactionSpan> {
+        let mut spans: BTreeMap<TransactionId, OpenTransactionSpan> = BTreeMap::new();
         for &id in &partition.sends {
             let event = history.event(id);
             let Operation::Send(Call { args, .. }) = &event.operation else { continue };
@@ -146,7 +146,7 @@ impl OffsetBounds {
 /// Returns lower bounds of the LSO over time: each proved end offset, capped at the first offset of the
 /// oldest transaction that may have been open. The LSO never decreases, so each bound also holds at all later
 /// times.
-fn lso_lower_bounds(ends: &MaxRegister, spans: &SortedMap<TransactionId, OpenTransactionSpan>) -> Vec<Proof> {
+fn lso_lower_bounds(ends: &MaxRegister, spans: &BTreeMap<TransactionId, OpenTransactionSpan>) -> Vec<Proof> {
     let mut changes: Vec<(u64, LsoChange, i64, EventId)> = Vec::new();
     for proof in ends.steps() {
         changes.push((proof.at_ns, LsoChange::HighWatermark, proof.number, proof.event));
@@ -161,7 +161,7 @@ fn lso_lower_bounds(ends: &MaxRegister, spans: &SortedMap<TransactionId, OpenTra
     changes.sort_unstable();
     // The first offsets of the transactions that may be open, each with the number of transactions that start
     // there.
-    let mut open: SortedMap<i64, u32> = SortedMap::new();
+    let mut open: BTreeMap<i64, u32> = BTreeMap::new();
     let mut hw = 0;
     let mut proofs = Vec::new();
     for (at_ns, change, number, event) in changes {

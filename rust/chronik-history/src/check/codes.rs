@@ -1,6 +1,6 @@
 //! Checks the error code and the latency of each response (rules `wrong-code` and `late-answer`).
 
-use chronik_sorted::SortedMap;
+use std::collections::BTreeMap;
 
 use super::bounds::OffsetBounds;
 use super::findings::{Explanation, Findings};
@@ -99,7 +99,7 @@ fn check_watermarks(findings: &mut Findings<'_, '_>, id: EventId, event: &Event,
 }
 
 /// The start and end times, in nanoseconds, of the intervals during which each node was paused, by node id.
-type Pauses = SortedMap<i32, Vec<(u64, u64)>>;
+type Pauses = BTreeMap<i32, Vec<(u64, u64)>>;
 
 fn collect_pauses(history: &IndexedHistory<'_>) -> Pauses {
     let mut pauses = Pauses::new();

@@ -9,7 +9,7 @@
 //! an edge from the last time vertex before its start. This gives the same order with a linear number of
 //! edges.
 
-use chronik_sorted::SortedMap;
+use std::collections::BTreeMap;
 
 use super::findings::{Explanation, Findings};
 use super::indexed_history::{EventId, IndexedHistory, SuccessfulFetch};
@@ -122,7 +122,7 @@ impl Graph {
         edges: Vec<(Participant, Participant)>,
     ) -> Self {
         let spans = collect_spans(history, transactions);
-        let vertex_of: SortedMap<Participant, usize> =
+        let vertex_of: BTreeMap<Participant, usize> =
             spans.iter().enumerate().map(|(vertex, span)| (span.participant, vertex)).collect();
         let mut ends: Vec<(u64, usize)> = spans
             .iter()
@@ -165,7 +165,7 @@ impl Graph {
     /// span.
     fn find_cycles(&self) -> Vec<Vec<usize>> {
         let component_of = self.strongly_connected_components();
-        let mut members: SortedMap<usize, Vec<usize>> = SortedMap::new();
+        let mut members: BTreeMap<usize, Vec<usize>> = BTreeMap::new();
         for (vertex, component) in component_of.iter().enumerate().take(self.spans.len()) {
             members.entry(*component).or_default().push(vertex);
         }
@@ -226,7 +226,7 @@ impl Graph {
     /// Finds the shortest cycle through `start` with a breadth-first search inside its component.
     fn shortest_cycle(&self, start: usize, component_of: &[usize]) -> Option<Vec<usize>> {
         let component = component_of.get(start)?;
-        let mut came_from: SortedMap<usize, usize> = SortedMap::new();
+        let mut came_from: BTreeMap<usize, usize> = BTreeMap::new();
         let mut queue = std::collections::VecDeque::from([start]);
         while let Some(vertex) = queue.pop_front() {
             for &target in self.successors(vertex) {
@@ -282,7 +282,7 @@ impl Graph {
 /// their records must not be read.
 fn collect_spans(history: &IndexedHistory<'_>, transactions: &Transactions) -> Vec<Span> {
     let mut spans: Vec<Span> = Vec::new();
-    let mut transaction_spans: SortedMap<TransactionId, Span> = SortedMap::new();
+    let mut transaction_spans: BTreeMap<TransactionId, Span> = BTreeMap::new();
     for &id in &history.in_order {
         let event = history.event(id);
         let Some((transaction, ended_ns)) = transaction_and_end_time(event) else { continue };

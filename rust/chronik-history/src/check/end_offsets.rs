@@ -21,7 +21,7 @@
 //! may be empty only at the end that it reports itself. The offsets that these reads return still count as
 //! proof for later reads.
 
-use chronik_sorted::SortedMap;
+use std::collections::BTreeMap;
 
 use super::bounds::{OffsetBounds, list_offsets_result};
 use super::findings::{Explanation, Findings};
@@ -267,7 +267,7 @@ fn check_epoch_end_offsets(
     returned.sort_by_key(|(id, ..)| history.returned_ns(*id));
     let mut returned = returned.into_iter().peekable();
     // The highest end offset seen for each epoch. Offsets increase with the epoch.
-    let mut seen: SortedMap<i32, (i64, EventId)> = SortedMap::new();
+    let mut seen: BTreeMap<i32, (i64, EventId)> = BTreeMap::new();
     for (id, epoch, offset) in responses {
         let invoked_ns = history.event(id).invoked_ns;
         while let Some((earlier, epoch, offset)) =

@@ -1,7 +1,7 @@
 //! Collects anomalies. All anomalies are counted, but only the first few of each rule are stored with an
 //! explanation.
 
-use chronik_sorted::SortedMap;
+use std::collections::BTreeMap;
 
 use super::describe::describe;
 use super::indexed_history::{EventId, IndexedHistory};
@@ -20,14 +20,14 @@ pub(super) struct Explanation {
 #[derive(Debug)]
 pub(super) struct Findings<'s, 'a> {
     history: &'s IndexedHistory<'a>,
-    kept: SortedMap<Rule, Vec<Anomaly>>,
+    kept: BTreeMap<Rule, Vec<Anomaly>>,
     kept_per_rule: usize,
-    counts: SortedMap<Rule, u64>,
+    counts: BTreeMap<Rule, u64>,
 }
 
 impl<'s, 'a> Findings<'s, 'a> {
     pub(super) fn new(history: &'s IndexedHistory<'a>, kept_per_rule: usize) -> Self {
-        Self { history, kept: SortedMap::new(), kept_per_rule, counts: SortedMap::new() }
+        Self { history, kept: BTreeMap::new(), kept_per_rule, counts: BTreeMap::new() }
     }
 
     /// Records a violation of `rule`, which `events` prove. Calls `explain` only if the anomaly is stored,

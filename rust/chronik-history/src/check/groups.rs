@@ -8,7 +8,7 @@
 //! generation. That is known when a member has been assigned the partition, or has committed an offset for
 //! it, in the newer generation.
 
-use chronik_sorted::SortedMap;
+use std::collections::BTreeMap;
 
 use super::findings::{Explanation, Findings};
 use super::indexed_history::{EventId, IndexedHistory, PartitionEvents};
@@ -59,7 +59,7 @@ pub(super) fn check_groups(
     transactions: &Transactions,
     partition: &PartitionEvents,
 ) {
-    let mut groups: SortedMap<&str, GroupEvents> = SortedMap::new();
+    let mut groups: BTreeMap<&str, GroupEvents> = BTreeMap::new();
     for &id in &partition.group_calls {
         let event = history.event(id);
         match &event.operation {
@@ -152,7 +152,7 @@ fn check_generations(
 
 /// The commits of each offset, ordered by invocation time. Each is paired with the maximum `latest_effect_ns`
 /// of that commit and the ones before it.
-type CommitsByOffset = SortedMap<i64, Vec<(Commit, u64)>>;
+type CommitsByOffset = BTreeMap<i64, Vec<(Commit, u64)>>;
 
 fn check_offset_fetches(
     findings: &mut Findings<'_, '_>,

@@ -1,6 +1,6 @@
 //! An index of a history's events, sorted by invocation time and grouped by partition.
 
-use chronik_sorted::SortedMap;
+use std::collections::BTreeMap;
 
 use super::hash::FastMap;
 use crate::event::{Event, History};
@@ -48,9 +48,9 @@ pub(super) struct IndexedHistory<'a> {
     /// The partitions, in the order of their first events.
     pub(super) partitions: Vec<PartitionEvents>,
     /// The `create` events of compacted topics, by topic id.
-    pub(super) compacted: SortedMap<&'a str, EventId>,
+    pub(super) compacted: BTreeMap<&'a str, EventId>,
     /// The earliest `delete` event that may have succeeded, by topic id.
-    pub(super) deleted: SortedMap<&'a str, EventId>,
+    pub(super) deleted: BTreeMap<&'a str, EventId>,
     /// The time at which the final phase began, if the history has one. In that phase all faults have been
     /// removed and every partition is read from start to end.
     pub(super) final_phase_ns: Option<u64>,
@@ -68,8 +68,8 @@ impl<'a> IndexedHistory<'a> {
             events,
             in_order: Vec::new(),
             partitions: Vec::new(),
-            compacted: SortedMap::new(),
-            deleted: SortedMap::new(),
+            compacted: BTreeMap::new(),
+            deleted: BTreeMap::new(),
             final_phase_ns: None,
             continuing: FastMap::default(),
         };

@@ -5,7 +5,7 @@
 //! - The records of one batch must have consecutive offsets.
 //! - The records of an idempotent producer must be stored in the order of their sequence numbers.
 
-use chronik_sorted::SortedMap;
+use std::collections::BTreeMap;
 
 use super::bounds::OffsetBounds;
 use super::findings::{Explanation, Findings};
@@ -115,7 +115,7 @@ fn check_producer_order(
     partition: &PartitionEvents,
     values: &Values<'_>,
 ) {
-    let mut producers: SortedMap<(i64, i16), Vec<SentValue<'_, '_>>> = SortedMap::new();
+    let mut producers: BTreeMap<(i64, i16), Vec<SentValue<'_, '_>>> = BTreeMap::new();
     for &id in &partition.sends {
         let event = history.event(id);
         let Operation::Send(Call { args, .. }) = &event.operation else { continue };

@@ -3,7 +3,7 @@
 //! The offsets within a response must ascend. After an `assign` event, each fetch of that consumer must
 //! continue where the previous one ended, without skipping or repeating records.
 
-use chronik_sorted::SortedMap;
+use std::collections::BTreeMap;
 
 use super::findings::{Explanation, Findings};
 use super::gaps::GapContext;
@@ -63,7 +63,7 @@ fn check_consumer_positions(
     let mut steps: Vec<EventId> =
         gaps.partition.assigns.iter().chain(&gaps.partition.fetches).copied().collect();
     steps.sort_by_key(|id| (history.event(*id).invoked_ns, history.event(*id).number));
-    let mut positions: SortedMap<(&str, &str), ConsumerPosition> = SortedMap::new();
+    let mut positions: BTreeMap<(&str, &str), ConsumerPosition> = BTreeMap::new();
     for id in steps {
         let event = history.event(id);
         let reader = (event.process.as_str(), event.client.as_str());

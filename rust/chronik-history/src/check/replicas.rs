@@ -3,7 +3,7 @@
 //! Unless the topic is compacted, log dumps must be equal wherever their offset ranges overlap. State hashes
 //! must be equal at the same applied index. Each dump is also compared with the records that clients saw.
 
-use chronik_sorted::SortedMap;
+use std::collections::BTreeMap;
 
 use super::findings::{Explanation, Findings};
 use super::gaps::GapContext;
@@ -167,7 +167,7 @@ fn compare_state_hashes(
     history: &IndexedHistory<'_>,
     partition: &PartitionEvents,
 ) {
-    let mut hashes: SortedMap<u64, (u64, EventId)> = SortedMap::new();
+    let mut hashes: BTreeMap<u64, (u64, EventId)> = BTreeMap::new();
     for &id in &partition.states {
         let Operation::State(Call { result: Some(result), .. }) = &history.event(id).operation else {
             continue;

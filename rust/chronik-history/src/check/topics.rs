@@ -4,7 +4,7 @@
 //! the topic, every later request that covers the topic must list it, until its deletion is requested. After
 //! the topic is known to be deleted, no later response may list it.
 
-use chronik_sorted::{SortedMap, SortedSet};
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::codes::empty_key;
 use super::findings::{Explanation, Findings};
@@ -27,8 +27,8 @@ struct TopicLifetime {
 struct MetadataListing<'a> {
     id: EventId,
     /// The requested topic ids, or `None` for all topics.
-    requested: Option<SortedSet<&'a str>>,
-    listed: SortedSet<&'a str>,
+    requested: Option<BTreeSet<&'a str>>,
+    listed: BTreeSet<&'a str>,
     invoked_ns: u64,
     returned_ns: u64,
 }
@@ -82,8 +82,8 @@ fn metadata_listings<'a>(history: &IndexedHistory<'a>) -> Vec<MetadataListing<'a
 fn topic_lifetimes<'a>(
     history: &IndexedHistory<'a>,
     listings: &[MetadataListing<'a>],
-) -> SortedMap<&'a str, TopicLifetime> {
-    let mut lifetimes: SortedMap<&str, TopicLifetime> = SortedMap::new();
+) -> BTreeMap<&'a str, TopicLifetime> {
+    let mut lifetimes: BTreeMap<&str, TopicLifetime> = BTreeMap::new();
     let mut record_existence = |topic: &'a str, at_ns: u64, by: EventId| {
         let lifetime = lifetimes.entry(topic).or_insert(TopicLifetime {
             exists_since_ns: at_ns,

@@ -7,7 +7,7 @@
 //!
 //! A transaction is attributed to the latest producer of the client that began it.
 
-use chronik_sorted::SortedMap;
+use std::collections::BTreeMap;
 
 use super::findings::{Explanation, Findings};
 use super::hash::FastMap;
@@ -66,7 +66,7 @@ pub(super) fn check_zombies(findings: &mut Findings<'_, '_>, history: &IndexedHi
     if producers.is_empty() {
         return;
     }
-    let mut current: SortedMap<(&str, &str, &str), ProducerInstance> = SortedMap::new();
+    let mut current: BTreeMap<(&str, &str, &str), ProducerInstance> = BTreeMap::new();
     let mut owners: FastMap<&Text, (&str, ProducerInstance)> = FastMap::default();
     for &id in &history.in_order {
         let event = history.event(id);
@@ -103,8 +103,8 @@ pub(super) fn check_zombies(findings: &mut Findings<'_, '_>, history: &IndexedHi
     }
 }
 
-fn collect_producers<'a>(history: &IndexedHistory<'a>) -> SortedMap<&'a str, ProducerInstances> {
-    let mut producers: SortedMap<&str, ProducerInstances> = SortedMap::new();
+fn collect_producers<'a>(history: &IndexedHistory<'a>) -> BTreeMap<&'a str, ProducerInstances> {
+    let mut producers: BTreeMap<&str, ProducerInstances> = BTreeMap::new();
     for &id in &history.in_order {
         let event = history.event(id);
         let Operation::Init(call) = &event.operation else { continue };
@@ -146,7 +146,7 @@ fn report_zombie(findings: &mut Findings<'_, '_>, event: &Event, events: &[Event
 
 /// Checks that no two InitProducerId responses returned the same producer id and epoch.
 fn check_epochs_are_unique(findings: &mut Findings<'_, '_>, history: &IndexedHistory<'_>) {
-    let mut assigned: SortedMap<(i64, i16), EventId> = SortedMap::new();
+    let mut assigned: BTreeMap<(i64, i16), EventId> = BTreeMap::new();
     for &id in &history.in_order {
         let event = history.event(id);
         let Operation::Init(Call { result: Some(result), .. }) = &event.operation else { continue };

@@ -1,6 +1,6 @@
 //! One partition of the model: a list of records that grows at its end and is deleted from its start.
 
-use chronik_sorted::SortedSet;
+use std::collections::BTreeSet;
 
 use crate::operation::{Isolation, Record};
 use crate::text::Text;
@@ -33,12 +33,12 @@ pub(super) struct Partition {
     /// The open transactions, each with its first offset.
     open: Vec<(usize, i64)>,
     /// The aborted transactions that wrote to this partition.
-    aborted: SortedSet<usize>,
+    aborted: BTreeSet<usize>,
 }
 
 impl Partition {
     pub(super) fn new(key: Text) -> Self {
-        Self { key, log: Vec::new(), log_start: 0, open: Vec::new(), aborted: SortedSet::new() }
+        Self { key, log: Vec::new(), log_start: 0, open: Vec::new(), aborted: BTreeSet::new() }
     }
 
     pub(super) fn hw(&self) -> i64 {

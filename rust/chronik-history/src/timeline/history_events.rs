@@ -1,7 +1,8 @@
 //! Converts a history into timeline events: its anomalies and phases, and its requests, faults and leaders if
 //! the timeline has no other source for them.
 
-use chronik_sorted::{SortedMap, SortedSet};
+use std::collections::{BTreeMap, BTreeSet};
+
 use serde::Serialize;
 
 use super::requests::{Request, TimelineConverter, api_name};
@@ -29,7 +30,7 @@ pub(super) fn append_history_events(
     out: &mut String,
     history: &History,
     began_ns: i64,
-    kinds: &SortedSet<&str>,
+    kinds: &BTreeSet<&str>,
     operations_max: usize,
 ) {
     let converter = TimelineConverter::new(history, began_ns);
@@ -89,7 +90,7 @@ fn phase_and_fault_lines<'a>(
 /// Infers leadership periods from `acks=all` writes: the node that acknowledged a write was the leader. The
 /// writes are ordered by invocation time, because the response of a former leader may arrive late.
 fn infer_leadership_lines<'a>(converter: &TimelineConverter<'a>, events: &[&'a Event]) -> Vec<Line<'a>> {
-    let mut writes = SortedMap::new();
+    let mut writes = BTreeMap::new();
     for &event in events {
         if let (Operation::Send(call), Some(node)) = (&event.operation, event.node)
             && event.is_ok()
@@ -119,10 +120,10 @@ fn infer_leadership_lines<'a>(converter: &TimelineConverter<'a>, events: &[&'a E
 }
 
 /// Returns the events that any of the anomalies cites, by event number.
-fn cited_events<'a>(history: &'a History, anomalies: &[Anomaly]) -> SortedMap<u64, &'a Event> {
-    let mut numbers = SortedSet::<u64>::new();
+fn cited_events<'a>(history: &'a History, anomalies: &[Anomaly]) -> BTreeMap<u64, &'a Event> {
+    let mut numbers = BTreeSet::<u64>::new();
     numbers.extend(anomalies.iter().flat_map(|anomaly| &anomaly.events));
-    let mut cited = SortedMap::new();
+    let mut cited = BTreeMap::new();
     for event in history.events.iter().filter(|event| numbers.contains(&event.number)) {
         cited.insert(event.number, event);
     }
@@ -135,7 +136,7 @@ fn cited_events<'a>(history: &'a History, anomalies: &[Anomaly]) -> SortedMap<u6
 fn anomaly_line<'a>(
     converter: &TimelineConverter<'a>,
     found: &Anomaly,
-    cited: &SortedMap<u64, &'a Event>,
+    cited: &BTreeMap<u64, &'a Event>,
 ) -> Line<'a> {
     let proof = || found.events.iter().filter_map(|number| cited.get(number));
     let error_response = proof().find(|event| found.rule == Rule::WrongCode && event.error != 0);
@@ -158,10 +159,10 @@ fn anomaly_line<'a>(
 /// gap on the page corresponds to a real gap in the run.
 fn sample_events<'a>(
     events: &[&'a Event],
-    cited: &SortedMap<u64, &Event>,
+    cited: &BTreeMap<u64, &Event>,
     operations_max: usize,
 ) -> Vec<&'a Event> {
-    let mut cited_times = SortedSet::new();
+    let mut cited_times = BTreeSet::new();
     cited_times.extend(cited.values().map(|event| event.invoked_ns));
     let mut classes = [Vec::new(), Vec::new(), Vec::new()];
     let [near_anomaly, failed, rest] = &mut classes;

@@ -9,7 +9,8 @@ mod error_names;
 mod history_events;
 mod requests;
 
-use chronik_sorted::SortedSet;
+use std::collections::BTreeSet;
+
 use serde::Deserialize;
 
 use crate::event::History;
@@ -62,12 +63,12 @@ fn render_events_element(lines: &str) -> String {
 }
 
 /// Returns the distinct values of the `kind` field in `events`.
-fn event_kinds(events: &str) -> SortedSet<&str> {
+fn event_kinds(events: &str) -> BTreeSet<&str> {
     #[derive(Deserialize)]
     struct Line<'a> {
         kind: &'a str,
     }
-    let mut kinds = SortedSet::new();
+    let mut kinds = BTreeSet::new();
     kinds.extend(events.lines().filter_map(|line| Some(serde_json::from_str::<Line<'_>>(line).ok()?.kind)));
     kinds
 }

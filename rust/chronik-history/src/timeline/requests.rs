@@ -1,6 +1,7 @@
 //! Converts an operation of a history into a `request` event of a timeline.
 
-use chronik_sorted::SortedMap;
+use std::collections::BTreeMap;
+
 use serde::Serialize;
 
 use super::error_names::error_name;
@@ -40,12 +41,12 @@ pub(super) struct Partition<'a> {
 #[derive(Debug)]
 pub(super) struct TimelineConverter<'a> {
     began_ns: i64,
-    topic_names: SortedMap<&'a str, &'a str>,
+    topic_names: BTreeMap<&'a str, &'a str>,
 }
 
 impl<'a> TimelineConverter<'a> {
     pub(super) fn new(history: &'a History, began_ns: i64) -> Self {
-        let mut topic_names = SortedMap::new();
+        let mut topic_names = BTreeMap::new();
         for event in &history.events {
             if let Operation::Create(Call { args, result: Some(result) }) = &event.operation
                 && !args.name.is_empty()

@@ -1,6 +1,7 @@
 //! `/api/groups` and `/api/group`: the list of groups, and the members and offsets of one group.
 
-use chronik_sorted::SortedSet;
+use std::collections::BTreeSet;
+
 use chronik_wire::error_code::ErrorCode;
 use serde_json::{Value, json};
 
@@ -63,7 +64,7 @@ async fn list_matching_groups(
         .topic(OFFSETS_TOPIC)
         .map(|topic| partitions::statuses_for_topic(context, topic))
         .unwrap_or_default();
-    let leaders: SortedSet<_> = coordinators.iter().map(|partition| partition.leader).collect();
+    let leaders: BTreeSet<_> = coordinators.iter().map(|partition| partition.leader).collect();
     let mut cause = leaders.contains(&None).then(|| {
         format!("a partition of {OFFSETS_TOPIC} is offline; start the nodes that host its replicas")
     });

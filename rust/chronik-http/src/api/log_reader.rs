@@ -1,9 +1,9 @@
 //! Reads one partition from its leader with Kafka requests that are authorized with the HTTP client's ACLs.
 
+use std::collections::BTreeMap;
 use std::ops::{ControlFlow, Range};
 
 use bytes::Bytes;
-use chronik_sorted::SortedMap;
 use chronik_wire::batch::{BatchError, BatchView, Record, RecordStream, split_batches};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
@@ -134,7 +134,7 @@ pub(super) async fn list_offsets(
     topic: &str,
     partitions: &[i32],
     timestamp: i64,
-) -> Result<SortedMap<i32, Result<i64, ErrorCode>>, HttpError> {
+) -> Result<BTreeMap<i32, Result<i64, ErrorCode>>, HttpError> {
     let partition =
         |index: &i32| ListOffsetsPartition { partition_index: *index, timestamp, ..Default::default() };
     let topics = vec![ListOffsetsTopic {

@@ -1,6 +1,7 @@
 //! Retrieves the members of groups. Each group type has its own describe request.
 
-use chronik_sorted::SortedMap;
+use std::collections::BTreeMap;
+
 use chronik_wire::messages::consumer_protocol::{ConsumerProtocolAssignment, read_versioned};
 use chronik_wire::messages::{
     ConsumerGroupDescribeRequest, DescribeGroupsRequest, ShareGroupDescribeRequest,
@@ -16,7 +17,7 @@ use crate::response::HttpError;
 /// they represent a member's assignment.
 macro_rules! members_by_group {
     ($response:expr, |$group:ident, $member:ident| $assignment:expr) => {{
-        let mut found = SortedMap::new();
+        let mut found = BTreeMap::new();
         for $group in $response.groups.into_iter().filter(|group| !group.error_code.is_error()) {
             let members = $group.members.into_iter().map(|$member| Member {
                 assignment: $assignment.collect(),
@@ -37,7 +38,7 @@ pub(super) async fn describe_members(
     node: NodeId,
     kind: &str,
     group_ids: Vec<String>,
-) -> Result<SortedMap<String, Vec<Member>>, HttpError> {
+) -> Result<BTreeMap<String, Vec<Member>>, HttpError> {
     let include_authorized_operations = false;
     Ok(match kind {
         "consumer" => {

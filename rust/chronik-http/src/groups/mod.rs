@@ -5,7 +5,8 @@ mod group;
 mod members;
 mod offsets;
 
-use chronik_sorted::SortedSet;
+use std::collections::BTreeSet;
+
 use chronik_wire::messages::ListGroupsRequest;
 use chronik_wire::types::NodeId;
 
@@ -74,8 +75,8 @@ pub(crate) async fn fill_in_details(context: &RequestContext<'_>, groups: &mut [
 fn add_uncommitted(context: &RequestContext<'_>, group: &mut Group, added_max: &mut usize) {
     let (Some(members), Some(progress)) = (&group.members, &mut group.progress) else { return };
     let assigned = members.iter().flat_map(|member| &member.assignment).map(|(topic, _)| topic.as_str());
-    let committed: SortedSet<_> = progress.iter().map(|each| (each.topic.as_str(), each.partition)).collect();
-    let names: SortedSet<_> = committed.iter().map(|(topic, _)| *topic).chain(assigned).collect();
+    let committed: BTreeSet<_> = progress.iter().map(|each| (each.topic.as_str(), each.partition)).collect();
+    let names: BTreeSet<_> = committed.iter().map(|(topic, _)| *topic).chain(assigned).collect();
     // The leaders are asked without the client's ACLs.
     let visible = names.into_iter().filter(|name| context.visibility.may_describe_topic(name));
     let all = visible.flat_map(|name| {

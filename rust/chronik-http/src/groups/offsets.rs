@@ -1,6 +1,7 @@
 //! Retrieves the committed offsets of groups, or the start offsets of share groups.
 
-use chronik_sorted::SortedMap;
+use std::collections::BTreeMap;
+
 use chronik_wire::messages::describe_share_group_offsets::{
     DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup,
 };
@@ -23,8 +24,8 @@ pub(super) async fn fetch_offsets(
     node: NodeId,
     kind: &str,
     names: Vec<String>,
-) -> Result<SortedMap<String, Vec<Progress>>, HttpError> {
-    let mut found: SortedMap<String, Vec<Progress>> = SortedMap::new();
+) -> Result<BTreeMap<String, Vec<Progress>>, HttpError> {
+    let mut found: BTreeMap<String, Vec<Progress>> = BTreeMap::new();
     let committed = |topic: &str, partition, offset, lag: i64| {
         let lag = Some(lag).filter(|lag| *lag >= 0);
         (offset >= 0).then(|| Progress {

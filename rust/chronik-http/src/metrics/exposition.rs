@@ -1,9 +1,9 @@
 //! Writes the Prometheus text exposition format, which requires all series of a metric to be adjacent.
 
+use std::collections::BTreeMap;
 use std::fmt::{Display, Write};
 
 use chronik_broker::Histogram;
-use chronik_sorted::SortedMap;
 
 /// The name and the help text of a metric. The name of a counter ends with `_total`.
 pub(super) type Metric = (&'static str, &'static str);
@@ -20,7 +20,7 @@ pub(super) struct Exposition {
     /// The `node_id` label of the series that are added next.
     pub(super) node: i32,
     /// The output lines, by metric name.
-    metrics: SortedMap<&'static str, String>,
+    metrics: BTreeMap<&'static str, String>,
 }
 
 impl Exposition {

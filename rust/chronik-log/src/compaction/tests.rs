@@ -1,11 +1,11 @@
 //! Tests of compaction: against a model, with a crash at every step, and with transfers of the prefix to
 //! another replica.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
-use chronik_sorted::SortedMap;
 use chronik_wire::batch::{BatchBuilder, BatchView, Compression, ControlMarker, Record};
 use chronik_wire::types::Offset;
 use proptest::prelude::*;
@@ -115,7 +115,7 @@ impl History {
 
     /// Returns the offsets of the records that remain after a compaction with these bounds.
     fn retained_offsets(&self, up_to: Offset, tombstones_below: Offset, log_start: Offset) -> Vec<Offset> {
-        let mut newest: SortedMap<u8, Offset> = SortedMap::new();
+        let mut newest: BTreeMap<u8, Offset> = BTreeMap::new();
         for (offset, key, _, is_committed) in &self.records {
             if let (Some(key), true, true) = (key, is_committed, *offset < up_to) {
                 newest.insert(*key, *offset);
@@ -421,11 +421,11 @@ fn check_interrupted_parts(history: &History, percentages: &[(usize, usize)], ev
 }
 
 /// Returns the table that a `read_committed` consumer builds from the log.
-fn latest_values(log: &PartitionLog, history: &History) -> SortedMap<Option<Bytes>, Option<Bytes>> {
+fn latest_values(log: &PartitionLog, history: &History) -> BTreeMap<Option<Bytes>, Option<Bytes>> {
     let is_committed =
         |record: &Record| matches!(history.records[record.offset.0 as usize], (_, Some(_), _, true));
     let records = decode_records(&read_all_batches(log, 700)).into_iter().filter(is_committed);
-    let mut values: SortedMap<_, _> = records.map(|record| (record.key, record.value)).collect();
+    let mut values: BTreeMap<_, _> = records.map(|record| (record.key, record.value)).collect();
     values.retain(|_, value| value.is_some());
     values
 }

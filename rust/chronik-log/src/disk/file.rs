@@ -5,6 +5,7 @@
 //! `std::fs`. It has no policy: the log and the I/O layer decide when to sync and what an error means for the
 //! replica.
 
+use std::collections::BTreeSet;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
@@ -13,7 +14,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use chronik_sorted::SortedSet;
 use parking_lot::{Mutex, MutexGuard};
 
 use super::directory_syncs::DirectorySyncer;
@@ -32,7 +32,7 @@ use crate::limits::{FILE_SYNC_THREADS_MAX, FILES_PER_SYNC_THREAD_MIN, LINK_CHECK
 pub struct FileDisk {
     root: PathBuf,
     /// Newly created directories whose entry in the root directory is not yet durable.
-    unsynced_dirs: Mutex<SortedSet<String>>,
+    unsynced_dirs: Mutex<BTreeSet<String>>,
     remover: BackgroundRemover,
     pins: Pins,
     reserve: DiskReserve,

@@ -5,14 +5,13 @@
 //! go unreported. That sync blocks the thread that needs the descriptor, which may be a shard, so files
 //! without unsynced writes are evicted first.
 
+use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions};
 use std::io;
 use std::ops::Bound;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
-
-use chronik_sorted::SortedMap;
 
 use super::platform::{directory_options, is_out_of_descriptors};
 
@@ -57,13 +56,13 @@ impl OpenFileTable {
 
 struct Clock {
     /// Keyed by slot number, which increases from 1 in the order of opening.
-    files: SortedMap<u64, Weak<DescriptorState>>,
+    files: BTreeMap<u64, Weak<DescriptorState>>,
     /// The slot that the eviction scan examined last.
     hand: u64,
 }
 
 impl Clock {
-    const EMPTY: Clock = Clock { files: SortedMap::new(), hand: 0 };
+    const EMPTY: Clock = Clock { files: BTreeMap::new(), hand: 0 };
 
     fn advance(&mut self) -> Option<(u64, Weak<DescriptorState>)> {
         let after_hand = (Bound::Excluded(self.hand), Bound::Unbounded);

@@ -4,11 +4,11 @@
 //! to begin. Just before a pinned file is removed or replaced, it gets a second hard link in the root directory,
 //! which is deleted with the last pin of that file, or at the next start.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 
-use chronik_sorted::SortedMap;
 use parking_lot::Mutex;
 
 use super::read_only::open_read_only;
@@ -28,7 +28,7 @@ pub(super) struct Pins {
 #[derive(Debug, Default)]
 struct Table {
     /// The pins of the files that still have their own name.
-    pins: SortedMap<PathBuf, Weak<Pin>>,
+    pins: BTreeMap<PathBuf, Weak<Pin>>,
     links_created: u64,
     linked_bytes: u64,
 }

@@ -1,11 +1,11 @@
 //! The journal's state in memory: the queued records, the used part of the ring, and the segments that depend on it.
 //! This module performs no I/O.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use chronik_sorted::SortedMap;
 
 use super::format::{self, Checkpoint};
 use crate::disk::DiskFile;
@@ -39,7 +39,7 @@ pub(super) struct Ledger {
     queued: Vec<Bytes>,
     queued_bytes: usize,
     /// Each entry has a record in the ring, which bounds their number.
-    by_path: SortedMap<String, JournaledSegment>,
+    by_path: BTreeMap<String, JournaledSegment>,
     is_closed: bool,
 }
 
@@ -50,7 +50,7 @@ impl Ledger {
             next_commit: checkpoint.first_sector,
             queued: Vec::new(),
             queued_bytes: 0,
-            by_path: SortedMap::new(),
+            by_path: BTreeMap::new(),
             is_closed: false,
         }
     }

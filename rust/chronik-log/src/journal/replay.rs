@@ -1,10 +1,10 @@
 //! Crash recovery: writes the journal's records to their segments and state files.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use chronik_mutants::{Mutant, is_injected};
-use chronik_sorted::SortedMap;
 use chronik_wire::codec::Reader;
 
 use super::files;
@@ -31,13 +31,13 @@ pub enum ReplayMode {
 type Appends = Vec<(u64, Bytes)>;
 
 /// The term and the vote, by directory.
-type Votes = SortedMap<String, (Term, u64)>;
+type Votes = BTreeMap<String, (Term, u64)>;
 
 /// The records that were not revoked.
 #[derive(Default)]
 struct Records {
     /// By directory and file name.
-    appends: SortedMap<String, SortedMap<String, Appends>>,
+    appends: BTreeMap<String, BTreeMap<String, Appends>>,
     votes: Votes,
 }
 

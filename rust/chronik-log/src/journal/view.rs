@@ -1,10 +1,10 @@
 //! A read-only view of a disk as a replay of its journal would leave it. The journal's records stay in memory, so the
 //! size of the journal bounds that of the view.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use chronik_sorted::SortedMap;
 
 use super::replay::{Difference, ReplayMode, compare, for_each_segment};
 use crate::disk::{DerivedFile, Disk, DiskError, DiskFile, reject_change};
@@ -12,13 +12,13 @@ use crate::error::LogError;
 
 /// The appends that a segment lacks, by position. They do not overlap, because a log revokes its records before it
 /// replaces their bytes.
-type Patches = SortedMap<u64, Bytes>;
+type Patches = BTreeMap<u64, Bytes>;
 
 /// The disk of a stopped node, with the records that only its journal has.
 #[derive(Debug)]
 pub struct ReplayedDisk {
     disk: Arc<dyn Disk>,
-    patches: SortedMap<String, Arc<Patches>>,
+    patches: BTreeMap<String, Arc<Patches>>,
     /// The fault of a corrupt journal. The view then has only the records before it.
     pub corruption: Option<String>,
 }
@@ -39,8 +39,8 @@ impl ReplayedDisk {
     }
 }
 
-fn read_patches(disk: &dyn Disk, mode: ReplayMode) -> Result<SortedMap<String, Arc<Patches>>, LogError> {
-    let mut all = SortedMap::new();
+fn read_patches(disk: &dyn Disk, mode: ReplayMode) -> Result<BTreeMap<String, Arc<Patches>>, LogError> {
+    let mut all = BTreeMap::new();
     for_each_segment(disk, mode, |dir, name, appends| {
         let segment = match disk.open(dir, name) {
             // Opening its log reports it.

@@ -5,9 +5,10 @@
 //! that the new one covers, are removed only after that rename is durable. If a crash interrupts the removal,
 //! it is repeated when the log is reopened.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use chronik_mutants::{Mutant, is_injected};
-use chronik_sorted::SortedSet;
 use chronik_wire::types::Offset;
 
 use super::dir::LogDir;
@@ -90,7 +91,7 @@ impl CompactedState {
     }
 
     /// Returns the names of the current prefix's data files.
-    pub(super) fn data_file_names(&self) -> SortedSet<String> {
+    pub(super) fn data_file_names(&self) -> BTreeSet<String> {
         self.prefix().into_iter().flat_map(Prefix::file_names).collect()
     }
 
@@ -101,7 +102,7 @@ impl CompactedState {
     /// Whether the prefix is still the one that the job read, and has the files that the result keeps.
     pub(super) fn can_install(&self, done: &CompactionDone) -> bool {
         let current = self.prefix();
-        let available: SortedSet<_> = current
+        let available: BTreeSet<_> = current
             .into_iter()
             .flat_map(|prefix| &prefix.files)
             .chain(&done.files)
@@ -123,7 +124,7 @@ impl CompactedState {
             remove_files(&old, dir)?;
         }
         dir.rename(&job_manifest_name(&manifest), MANIFEST_FILE)?;
-        let listed: SortedSet<_> = manifest.files.iter().collect();
+        let listed: BTreeSet<_> = manifest.files.iter().collect();
         files.extend(
             self.prefix
                 .take()
@@ -152,7 +153,7 @@ impl CompactedState {
 
     /// Returns the names of the current prefix's files that `next` does not use.
     fn file_names_not_in(&self, next: &Manifest) -> Vec<String> {
-        let kept: SortedSet<_> = next.files().map(|(name, _)| name).collect();
+        let kept: BTreeSet<_> = next.files().map(|(name, _)| name).collect();
         self.data_file_names().into_iter().filter(|name| !kept.contains(name)).collect()
     }
 

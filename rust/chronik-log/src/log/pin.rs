@@ -3,11 +3,11 @@
 //! Committed bytes never change, and [`Disk::pin`](crate::Disk::pin) keeps them readable after retention, compaction
 //! or the removal of the replica. The state file and the manifest do change, so they are encoded from memory.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::ControlFlow;
 
 use bytes::Bytes;
-use chronik_sorted::SortedMap;
 
 use super::PartitionLog;
 use super::walk::EntryFiles;
@@ -21,7 +21,7 @@ use crate::{Index, snapshot};
 /// The files of a log as they were at one moment. They are not verified.
 #[derive(Default)]
 pub struct PinnedLog {
-    files: SortedMap<String, Content>,
+    files: BTreeMap<String, Content>,
 }
 
 enum Content {

@@ -49,11 +49,11 @@
 //! segment, and the segments between them must be contiguous. Offsets between the log start offset and the
 //! first entry must be in the compacted prefix, whose manifest lists its files.
 
+use std::collections::BTreeSet;
 use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
 
 use chronik_mutants::{Mutant, is_injected};
-use chronik_sorted::SortedSet;
 use chronik_wire::types::Offset;
 
 use super::compacted::CompactedState;
@@ -290,7 +290,7 @@ struct Recovery {
     /// The first index of each segment file to scan, ascending. Truncation removes elements.
     files: Vec<Index>,
     /// The first indexes of the segments that have an index file.
-    indexed: SortedSet<Index>,
+    indexed: BTreeSet<Index>,
     /// Those whose index file is invalid. It is removed only after the scan, because it may be the evidence of corruption.
     rejected_index_files: Vec<Index>,
     segments: Vec<Segment>,
@@ -337,7 +337,7 @@ impl Recovery {
             state,
             first_offset,
             files: Vec::new(),
-            indexed: SortedSet::new(),
+            indexed: BTreeSet::new(),
             rejected_index_files: Vec::new(),
             segments: Vec::new(),
             prefix: None,

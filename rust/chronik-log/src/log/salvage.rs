@@ -5,10 +5,10 @@
 //! is kept, because its snapshot has the most recent state, and because no offset is assigned twice if that
 //! run reaches the old log end. Every step can be repeated after a crash.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
-use chronik_sorted::SortedMap;
 use chronik_wire::types::Offset;
 
 use super::recovery::{self, IntactRun};
@@ -37,7 +37,7 @@ pub struct Salvage {
     old_start: Offset,
     drops_end: bool,
     /// The length that each remaining file will have.
-    lengths: SortedMap<String, u64>,
+    lengths: BTreeMap<String, u64>,
 }
 
 impl Salvage {

@@ -13,11 +13,11 @@ mod scan;
 mod tests;
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::BytesMut;
-use chronik_sorted::SortedMap;
 use chronik_wire::types::Offset;
 
 use self::scan::{Point, Run, ScannedLog, if_intact, open_tolerantly};
@@ -33,7 +33,7 @@ use crate::{Index, Term, segment, snapshot};
 type Files = Vec<(String, Arc<dyn DiskFile>)>;
 
 /// The last entry of each term that is known to belong to the history.
-type History = SortedMap<Term, Point>;
+type History = BTreeMap<Term, Point>;
 
 /// The plan of a log that is made from several replicas. It keeps their files open.
 #[derive(Debug)]
@@ -72,7 +72,7 @@ impl MergedLog {
         let history = trace_history(&logs, head);
         let log_start = logs.iter().find_map(|log| log.state).map_or(Offset::ZERO, |state| state.log_start);
 
-        let mut starts = SortedMap::from([(Point::ORIGIN, None)]);
+        let mut starts = BTreeMap::from([(Point::ORIGIN, None)]);
         for log in &logs {
             let is_in_history = |point: &&Point| history.get(&point.term).is_some_and(|last| last >= point);
             starts.extend(log.snapshots.iter().filter(is_in_history).map(|point| (*point, Some(&log.files))));

@@ -1,10 +1,10 @@
 //! Finds the readable parts of a log that may be corrupt anywhere.
 
+use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use chronik_sorted::SortedMap;
 use chronik_wire::types::Offset;
 
 use crate::dir_listing::DirListing;
@@ -99,7 +99,7 @@ pub(super) struct ScannedLog {
     pub(super) runs: Vec<Run>,
     pub(super) snapshots: Vec<Point>,
     /// The last entry of each term that the log is known to have had, even if its payload is corrupt.
-    pub(super) terms: SortedMap<Term, Point>,
+    pub(super) terms: BTreeMap<Term, Point>,
     /// An index that the log is known to have reached.
     pub(super) synced_through: Index,
     /// An index, and the number of bytes after that entry in which no further entry can be identified.
@@ -115,7 +115,7 @@ impl ScannedLog {
             state,
             runs: Vec::new(),
             snapshots: Vec::new(),
-            terms: SortedMap::new(),
+            terms: BTreeMap::new(),
             synced_through: Index::ZERO,
             unreadable_tail: None,
         };

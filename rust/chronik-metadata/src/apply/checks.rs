@@ -1,6 +1,7 @@
 //! The checks and errors that the commands for brokers, topics and reassignments have in common.
 
-use chronik_sorted::SortedSet;
+use std::collections::BTreeSet;
+
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::NodeId;
 
@@ -50,7 +51,7 @@ pub(crate) fn check_not_draining(image: &MetaImage, replicas: &[NodeId]) -> Resu
 }
 
 /// Returns the values that occur more than once.
-pub(crate) fn find_duplicates<T: Ord + Copy>(values: impl Iterator<Item = T>) -> SortedSet<T> {
-    let mut seen = SortedSet::new();
+pub(crate) fn find_duplicates<T: Ord + Copy>(values: impl Iterator<Item = T>) -> BTreeSet<T> {
+    let mut seen = BTreeSet::new();
     values.filter(|value| !seen.insert(*value)).collect()
 }

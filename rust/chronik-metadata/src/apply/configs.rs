@@ -1,7 +1,7 @@
 //! Applies AlterConfigs and IncrementalAlterConfigs commands. The changes to one resource are atomic: if one
 //! is invalid, none is applied.
 
-use chronik_sorted::SortedMap;
+use std::collections::BTreeMap;
 
 use crate::apply::checks::{find_duplicates, not_registered_error};
 use crate::apply::topics::unknown_topic_error;
@@ -15,7 +15,7 @@ use crate::limits;
 use crate::reply::ItemError;
 use chronik_wire::error_code::ErrorCode;
 
-type Overrides = SortedMap<String, String>;
+type Overrides = BTreeMap<String, String>;
 
 /// Alters each resource independently and returns one result per resource.
 pub(crate) fn alter(

@@ -1,8 +1,8 @@
 //! Applies the commands that delete topics. The `deletion` module explains why that takes two of them.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use chronik_sorted::SortedSet;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::TopicId;
 
@@ -44,7 +44,7 @@ pub(super) fn start(state: &mut ControllerState, delete: &DeleteTopics) -> Resul
 }
 
 pub(super) fn complete(state: &mut ControllerState, topics: &[TopicId]) -> ReplyBody {
-    let topics: SortedSet<TopicId> = topics.iter().copied().collect();
+    let topics: BTreeSet<TopicId> = topics.iter().copied().collect();
     Arc::make_mut(&mut state.image.deletions).retain(|_, pending| !topics.contains(&pending.id));
     ReplyBody::Done
 }

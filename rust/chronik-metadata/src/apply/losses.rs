@@ -1,8 +1,8 @@
 //! Applies the commands that record and settle losses. The `losses` module explains them.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use chronik_sorted::SortedSet;
 use chronik_wire::types::PartitionKey;
 
 use crate::image::MetaImage;
@@ -14,7 +14,7 @@ const POSITION_TOPICS: [&str; 2] = ["__consumer_offsets", "__share_group_state"]
 
 /// A loss concerns all coordinators that store positions, and those whose own log has lost records.
 pub(super) fn record(image: &mut MetaImage, ends: &LogEnds) -> ReplyBody {
-    let mut waiting = SortedSet::new();
+    let mut waiting = BTreeSet::new();
     for topic in image.topics().filter(|topic| topic.is_internal()) {
         let has_positions = POSITION_TOPICS.contains(&&*topic.name);
         let keys = topic.keyed_partitions().map(|(key, _)| key);

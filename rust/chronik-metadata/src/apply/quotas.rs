@@ -1,7 +1,8 @@
 //! Applies AlterClientQuotas commands, using Kafka's rules for entities, quota names and values. The changes
 //! to one entity are atomic.
 
-use chronik_sorted::SortedMap;
+use std::collections::BTreeMap;
+
 use chronik_wire::error_code::ErrorCode;
 
 use crate::apply::checks::find_duplicates;
@@ -156,4 +157,4 @@ fn invalid_request_error(message: String) -> ItemError {
 }
 
 /// All quota values, by entity and quota name.
-pub(crate) type Quotas = SortedMap<QuotaEntity, SortedMap<String, QuotaValue>>;
+pub(crate) type Quotas = BTreeMap<QuotaEntity, BTreeMap<String, QuotaValue>>;

@@ -5,7 +5,8 @@
 //! module describes how a Raft group reaches its target, and the `removal` module describes the removal of a
 //! broker.
 
-use chronik_sorted::SortedMap;
+use std::collections::BTreeMap;
+
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::{NodeId, PartitionKey};
 
@@ -237,8 +238,8 @@ fn update_matching_assignments(
 }
 
 /// Returns the number of target replicas on each broker.
-pub(crate) fn replica_counts_by_broker(image: &MetaImage) -> SortedMap<NodeId, usize> {
-    let mut load = SortedMap::new();
+pub(crate) fn replica_counts_by_broker(image: &MetaImage) -> BTreeMap<NodeId, usize> {
+    let mut load = BTreeMap::new();
     let members = image.topics().flat_map(|topic| &topic.partitions).flat_map(Assignment::target_members);
     members.for_each(|member| *load.entry(member.node).or_default() += 1);
     load
@@ -250,7 +251,7 @@ pub(super) fn choose_replacement_broker(
     image: &MetaImage,
     replicas: &[NodeId],
     live: &[NodeId],
-    load: &SortedMap<NodeId, usize>,
+    load: &BTreeMap<NodeId, usize>,
 ) -> Option<NodeId> {
     let rack = |node: &NodeId| image.brokers.get(node).and_then(|broker| broker.rack.as_deref());
     let remaining_racks: Vec<_> =

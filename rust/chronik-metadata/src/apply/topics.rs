@@ -1,7 +1,8 @@
 //! Applies the command that creates topics. A new topic is validated with Kafka's checks in
 //! Kafka's order, and its partitions are then assigned to brokers.
 
-use chronik_sorted::SortedMap;
+use std::collections::BTreeMap;
+
 use chronik_wire::types::{NodeId, TopicId};
 
 use super::checks::{check_not_draining, check_replica_list, find_duplicates};
@@ -135,7 +136,7 @@ fn check_name_and_id_unused(state: &ControllerState, topic: &NewTopic) -> Result
     Ok(())
 }
 
-fn parse_configs(topic: &NewTopic) -> Result<SortedMap<String, String>, ItemError> {
+fn parse_configs(topic: &NewTopic) -> Result<BTreeMap<String, String>, ItemError> {
     let reject = |message: String| Err(ItemError::new(ErrorCode::INVALID_CONFIG, message));
     if topic.configs.len() > limits::CONFIGS_PER_RESOURCE_MAX {
         return reject(format!(
@@ -144,7 +145,7 @@ fn parse_configs(topic: &NewTopic) -> Result<SortedMap<String, String>, ItemErro
             limits::CONFIGS_PER_RESOURCE_MAX
         ));
     }
-    let mut configs = SortedMap::new();
+    let mut configs = BTreeMap::new();
     for (name, value) in &topic.configs {
         let Some(value) = value else {
             return reject(format!("Null value not supported for topic configs: {name}"));
@@ -261,7 +262,7 @@ fn build_manual_assignments(state: &ControllerState, topic: &NewTopic) -> Result
     }
     let reject = |message: String| Err(ItemError::new(ErrorCode::INVALID_REPLICA_ASSIGNMENT, message));
     resolve_partition_count(i32::try_from(topic.assignments.len()).unwrap_or(i32::MAX), 1)?;
-    let by_index: SortedMap<_, _> =
+    let by_index: BTreeMap<_, _> =
         topic.assignments.iter().map(|(index, replicas)| (*index, replicas)).collect();
     if let Some(index) = find_duplicates(topic.assignments.iter().map(|(index, _)| *index)).first() {
         return reject(format!("Found multiple manual partition assignments for partition {index}"));

@@ -1,6 +1,7 @@
 //! Records unclean elections. The `unclean_election` module decides whether a partition needs one.
 
-use chronik_sorted::SortedMap;
+use std::collections::BTreeMap;
+
 use chronik_wire::types::{NodeId, TopicId};
 
 use super::old_rules;
@@ -15,7 +16,7 @@ use crate::reply::ReplyBody;
 pub(crate) fn elect(state: &mut ControllerState, command: &ElectUnclean) -> ReplyBody {
     let image = &state.image;
     let mut load = replica_counts_by_broker(image);
-    let mut changed = SortedMap::<TopicId, Topic>::new();
+    let mut changed = BTreeMap::<TopicId, Topic>::new();
     for ((id, partition), election) in &command.elections {
         let (Some(topic), Ok(index)) = (image.topic_by_id(*id), usize::try_from(partition.0)) else {
             continue;
@@ -59,7 +60,7 @@ fn move_off_dead_brokers(
     assignment: &mut Assignment,
     survivor: NodeId,
     live: &[NodeId],
-    load: &mut SortedMap<NodeId, usize>,
+    load: &mut BTreeMap<NodeId, usize>,
 ) {
     let is_live = |node: &NodeId| *node == survivor || live.contains(node);
     for dead in assignment.target_nodes().into_iter().filter(|node| !is_live(node)) {

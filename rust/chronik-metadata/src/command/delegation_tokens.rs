@@ -3,7 +3,7 @@
 
 use chronik_wire::coded::coded_struct;
 
-use chronik_sorted::SortedMap;
+use std::collections::BTreeMap;
 
 use super::scram::{ScramCredential, ScramMechanism};
 
@@ -26,7 +26,7 @@ pub struct DelegationToken {
     /// HMAC.
     pub hmac_digest: Vec<u8>,
     /// The SCRAM credentials against which authentication with this token is verified.
-    pub credentials: SortedMap<ScramMechanism, ScramCredential>,
+    pub credentials: BTreeMap<ScramMechanism, ScramCredential>,
 }
 coded_struct!(DelegationToken {
     owner: String,
@@ -36,7 +36,7 @@ coded_struct!(DelegationToken {
     expires_at_ms: i64,
     max_at_ms: i64,
     hmac_digest: Vec<u8>,
-    credentials: SortedMap<ScramMechanism, ScramCredential>,
+    credentials: BTreeMap<ScramMechanism, ScramCredential>,
 });
 
 impl DelegationToken {

@@ -2,7 +2,7 @@
 
 use chronik_wire::coded::{coded_enum, coded_struct};
 
-use chronik_sorted::SortedMap;
+use std::collections::BTreeMap;
 
 /// Quotas to change.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -62,7 +62,7 @@ coded_enum!(QuotaEntityKind, "kind of quota entity" {
 
 /// The entity that a quota applies to: one name per entity type, where `None` is the default entity of that
 /// type.
-pub type QuotaEntity = SortedMap<QuotaEntityKind, Option<String>>;
+pub type QuotaEntity = BTreeMap<QuotaEntityKind, Option<String>>;
 
 /// The value of a quota: a floating-point number that is stored and compared by its bit pattern.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

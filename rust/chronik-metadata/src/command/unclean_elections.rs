@@ -1,11 +1,12 @@
 //! The command that rebuilds partitions which have lost their majority.
 
-use chronik_sorted::SortedMap;
+use std::collections::BTreeMap;
+
 use chronik_wire::coded::coded_struct;
 use chronik_wire::types::{NodeId, PartitionIndex, TopicId};
 
 /// Unclean elections by partition.
-pub type UncleanElections = SortedMap<(TopicId, PartitionIndex), UncleanElection>;
+pub type UncleanElections = BTreeMap<(TopicId, PartitionIndex), UncleanElection>;
 
 /// Unclean elections to record.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

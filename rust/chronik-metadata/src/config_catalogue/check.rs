@@ -1,6 +1,7 @@
 //! Validates configuration values against the type and rule of their key, and builds the error messages.
 
-use chronik_sorted::SortedMap;
+use std::collections::BTreeMap;
+
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::level::Level;
 
@@ -15,7 +16,7 @@ use crate::reply::ItemError;
 
 /// The result of [`check_broker_config`]: the validated configuration, and one warning per key that is wholly
 /// or partly ignored.
-pub type ValidatedBrokerConfig = (SortedMap<String, String>, Vec<String>);
+pub type ValidatedBrokerConfig = (BTreeMap<String, String>, Vec<String>);
 
 /// Validates the static configuration that a broker is started with. The returned values are trimmed.
 ///
@@ -23,8 +24,8 @@ pub type ValidatedBrokerConfig = (SortedMap<String, String>, Vec<String>);
 /// Returns one message per invalid entry: an unknown key (with the closest known key as a suggestion), a
 /// value of the wrong type or out of range, a misplaced secret, or a value that would disable a security
 /// check.
-pub fn check_broker_config(config: &SortedMap<String, String>) -> Result<ValidatedBrokerConfig, Vec<String>> {
-    let (mut accepted, mut warnings, mut errors) = (SortedMap::new(), Vec::new(), Vec::new());
+pub fn check_broker_config(config: &BTreeMap<String, String>) -> Result<ValidatedBrokerConfig, Vec<String>> {
+    let (mut accepted, mut warnings, mut errors) = (BTreeMap::new(), Vec::new(), Vec::new());
     for (name, value) in config {
         match broker_key(SettingName::parse(name).key) {
             None if displayable_name(name) != name => errors.push(format!(
@@ -243,7 +244,7 @@ fn check_list(key: &ConfigKey, value: &str) -> Result<(), String> {
 mod tests {
     use super::*;
 
-    fn config(pairs: &[(&str, &str)]) -> SortedMap<String, String> {
+    fn config(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {
         pairs.iter().map(|&(name, value)| (name.to_owned(), value.to_owned())).collect()
     }
 

@@ -3,7 +3,8 @@
 //! A broker runs these checks before it proposes a change. They cannot be part of the controller's
 //! validation, which must give the same result for an old command every time the log is replayed.
 
-use chronik_sorted::SortedMap;
+use std::collections::BTreeMap;
+
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::NodeId;
 
@@ -32,7 +33,7 @@ const DYNAMIC_MINIMUMS: [(&str, i64); 5] = [
 /// # Errors
 /// INVALID_CONFIG if `cleanup.policy`, the gzip level or a list of throttled replicas is invalid, or the
 /// minimum compaction lag exceeds the maximum.
-pub fn check_additional_topic_rules(settings: &SortedMap<&str, &str>) -> Result<(), ItemError> {
+pub fn check_additional_topic_rules(settings: &BTreeMap<&str, &str>) -> Result<(), ItemError> {
     let reject = |message: String| Err(ItemError::new(ErrorCode::INVALID_CONFIG, message));
     let number = |name: &str| {
         let text = settings.get(name).copied().or_else(|| topic_key(name)?.default)?;
@@ -75,7 +76,7 @@ impl MetaImage {
         let ConfigResource::Topic(name) = &change.resource else { return Ok(()) };
         let Some(topic) = self.topic(name) else { return Ok(()) };
         let after = configs::overrides_after_change(&topic.configs, change, ConfigRules::CURRENT)?;
-        let check = |settings: &SortedMap<String, String>| {
+        let check = |settings: &BTreeMap<String, String>| {
             check_additional_topic_rules(
                 &settings.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect(),
             )
@@ -107,7 +108,7 @@ impl MetaImage {
         &self,
         change: &ConfigChange,
         node: NodeId,
-        static_config: &SortedMap<String, String>,
+        static_config: &BTreeMap<String, String>,
     ) -> Result<(), ItemError> {
         let ConfigResource::Group(group) = &change.resource else { return Ok(()) };
         let after =
@@ -171,7 +172,7 @@ mod tests {
     #[test]
     fn values_that_kafka_rejects_are_rejected() {
         let check =
-            |name: &str, value: &str| check_additional_topic_rules(&SortedMap::from([(name, value)])).is_ok();
+            |name: &str, value: &str| check_additional_topic_rules(&BTreeMap::from([(name, value)])).is_ok();
         let throttled = "leader.replication.throttled.replicas";
         for (name, value) in [
             ("cleanup.policy", "compact,delete"),
@@ -200,7 +201,7 @@ mod tests {
             assert!(check_dynamic_broker_value(name, good).is_ok(), "{name}={good}");
             assert!(check_dynamic_broker_value(name, bad).is_err(), "{name}={bad}");
         }
-        let lags = SortedMap::from([("min.compaction.lag.ms", "9"), ("max.compaction.lag.ms", "5")]);
+        let lags = BTreeMap::from([("min.compaction.lag.ms", "9"), ("max.compaction.lag.ms", "5")]);
         assert!(check_additional_topic_rules(&lags).is_err());
     }
 }

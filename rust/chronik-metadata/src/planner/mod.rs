@@ -13,14 +13,15 @@
 
 mod solver;
 
-use chronik_sorted::{SortedMap, SortedSet};
+use std::collections::{BTreeMap, BTreeSet};
+
 use chronik_wire::types::{NodeId, PartitionIndex};
 
 use crate::limits;
 use solver::{Demand, NodeSet};
 
 /// The nodes that may hold replicas, with their racks. A node without a rack counts as a rack of its own.
-pub type Nodes = SortedMap<NodeId, Option<String>>;
+pub type Nodes = BTreeMap<NodeId, Option<String>>;
 
 /// A partition to plan for.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -119,7 +120,7 @@ pub fn plan_growth(nodes: &Nodes, partitions: &[Partition]) -> Result<Vec<Move>,
 pub fn plan_resize(
     nodes: &Nodes,
     partitions: &[Partition],
-    topics: &SortedSet<String>,
+    topics: &BTreeSet<String>,
 ) -> Result<Vec<Move>, PlanError> {
     plan(
         nodes,
@@ -183,7 +184,7 @@ fn plan(
     });
     let leaders = solver::solve(&racks, leader_demands.collect());
 
-    let mut moves = SortedMap::new();
+    let mut moves = BTreeMap::new();
     for ((index, replicas), leader) in order.into_iter().zip(replicas).zip(leaders) {
         let partition = &partitions[index];
         let mut target: Vec<usize> = replicas.iter().collect();
@@ -212,7 +213,7 @@ fn rack_members(nodes: &Nodes) -> Vec<NodeSet> {
 fn interleave_topics(partitions: &[Partition]) -> Vec<usize> {
     /// 2^32 divided by the golden ratio. Its multiples are spread evenly, which staggers small topics.
     const PHASE_STEP: u32 = 0x9E37_79B9;
-    let mut topics: SortedMap<&str, Vec<usize>> = SortedMap::new();
+    let mut topics: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
     for (index, partition) in partitions.iter().enumerate() {
         topics.entry(&partition.topic).or_default().push(index);
     }

@@ -1,8 +1,8 @@
 //! Predicts whether the replicas that a removal or a reassignment moves fit on the disks of the nodes that receive them.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::{NodeId, PartitionKey};
 
@@ -19,10 +19,10 @@ const MIB: u64 = 1 << 20;
 #[derive(Debug, Clone, Default)]
 pub struct DiskUsage {
     /// The free space of each node that has a volume.
-    pub free_bytes: SortedMap<NodeId, u64>,
-    pub replica_bytes: SortedMap<(PartitionKey, NodeId), u64>,
+    pub free_bytes: BTreeMap<NodeId, u64>,
+    pub replica_bytes: BTreeMap<(PartitionKey, NodeId), u64>,
     /// The live nodes that have not responded.
-    pub unresponsive: SortedSet<NodeId>,
+    pub unresponsive: BTreeSet<NodeId>,
 }
 
 /// A node that lacks the space for the replicas that it would receive.
@@ -82,7 +82,7 @@ impl DiskUsage {
 
     /// Returns those of `receivers` that cannot hold what they still have to copy in `image`. That includes the
     /// reassignments that were already in progress.
-    pub(super) fn shortages(&self, image: &MetaImage, receivers: &SortedSet<NodeId>) -> Vec<Shortage> {
+    pub(super) fn shortages(&self, image: &MetaImage, receivers: &BTreeSet<NodeId>) -> Vec<Shortage> {
         let shortage = |node: &NodeId| {
             let free_bytes = *self.free_bytes.get(node)?;
             Some(Shortage { node: *node, incoming_bytes: self.incoming_bytes(image, *node), free_bytes })
@@ -113,8 +113,8 @@ impl AlterReassignment {
 
 /// Returns the nodes that are in a partition's target in `after` but not in `before`, which must differ only by the
 /// draining of `leaving`.
-pub(super) fn receivers(before: &MetaImage, after: &MetaImage, leaving: NodeId) -> SortedSet<NodeId> {
-    let mut receivers = SortedSet::new();
+pub(super) fn receivers(before: &MetaImage, after: &MetaImage, leaving: NodeId) -> BTreeSet<NodeId> {
+    let mut receivers = BTreeSet::new();
     for (key, _, assignment) in before.partitions_on_node(leaving) {
         let (old, new) = (assignment.target_nodes(), after.assignment(key).map(|new| new.target_nodes()));
         receivers.extend(new.into_iter().flatten().filter(|node| !old.contains(node)));

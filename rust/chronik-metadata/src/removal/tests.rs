@@ -63,7 +63,7 @@ impl TestCluster {
     fn plan_removal(&self, node: i32, live: &[i32], disks: &DiskUsage) -> Result<RemovalPlan, String> {
         let (live, initial_members) = (&nodes(live), &nodes(&[1, 2, 3]));
         let check =
-            RemovalCheck { image: &self.0.image, live, initial_members, led: &SortedSet::new(), disks };
+            RemovalCheck { image: &self.0.image, live, initial_members, led: &BTreeSet::new(), disks };
         check.check(NodeId(node)).map_err(|error| error.message)
     }
 

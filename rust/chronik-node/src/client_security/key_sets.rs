@@ -3,6 +3,7 @@
 //! A key set comes from a `data:` URL, from a file that is reloaded when it changes, or from the issuer's
 //! HTTP endpoint, which a background thread polls.
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -10,7 +11,6 @@ use std::sync::mpsc::{self, Receiver, RecvTimeoutError, SyncSender};
 use std::time::{Duration, Instant};
 
 use chronik_broker::security::{KeySet, KeySource, Mechanism, Printable, resolve_mechanism_option};
-use chronik_sorted::SortedMap;
 use parking_lot::Mutex;
 use ureq::http::Uri;
 use ureq::tls::{Certificate, RootCerts, TlsConfig};
@@ -24,7 +24,7 @@ use crate::{limits, tls};
 /// # Errors
 /// The URL is not supported, or the key set is unavailable, is malformed or has no usable key.
 pub(super) fn open_key_source(
-    config: &SortedMap<String, String>,
+    config: &BTreeMap<String, String>,
     listener: &str,
     url: &str,
 ) -> Result<Arc<dyn KeySource>, String> {

@@ -5,11 +5,11 @@ mod key_sets;
 mod principals;
 mod tls;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use chronik_broker::Connection;
 use chronik_broker::security::{SaslSettings, SecurityProtocol};
-use chronik_sorted::SortedMap;
 
 pub(crate) use self::certificates::TestCa;
 pub use self::certificates::{CertificateFlaw, PemKeyPair};
@@ -36,7 +36,7 @@ impl ListenerSecurity {
     /// # Errors
     /// A message that describes the invalid setting and its remedy. No message contains a secret.
     fn read(
-        config: &SortedMap<String, String>,
+        config: &BTreeMap<String, String>,
         name: &str,
         protocol: SecurityProtocol,
     ) -> Result<ListenerSecurity, String> {
@@ -84,7 +84,7 @@ impl ListenerSecurity {
 pub(crate) struct ClientSecurity {
     /// The settings of the default listener. The pinned listener shares them.
     default_listener: Arc<ListenerSecurity>,
-    named: SortedMap<Arc<str>, Arc<ListenerSecurity>>,
+    named: BTreeMap<Arc<str>, Arc<ListenerSecurity>>,
 }
 
 impl ClientSecurity {
@@ -99,7 +99,7 @@ impl ClientSecurity {
     /// its listener name in `config`. Otherwise the default listener has the settings of the first named
     /// listener, or uses plaintext if there is none.
     pub(crate) fn read(
-        config: &SortedMap<String, String>,
+        config: &BTreeMap<String, String>,
         default_protocol: Option<SecurityProtocol>,
         named: &[KafkaListener],
     ) -> Result<ClientSecurity, String> {
@@ -108,7 +108,7 @@ impl ClientSecurity {
             let security = ListenerSecurity { is_pinned: listener.is_pinned, ..security };
             Ok((Arc::from(listener.name.as_str()), Arc::new(security)))
         };
-        let named_security = named.iter().map(read).collect::<Result<SortedMap<Arc<str>, _>, String>>()?;
+        let named_security = named.iter().map(read).collect::<Result<BTreeMap<Arc<str>, _>, String>>()?;
         let first = named.first().and_then(|first| named_security.get(first.name.as_str())).cloned();
         let default_listener = match (default_protocol, first) {
             (Some(protocol), _) => Arc::new(ListenerSecurity::read(config, &protocol.to_string(), protocol)?),

@@ -1,6 +1,7 @@
 //! TLS for one Kafka listener: reads its settings, performs the handshake, and derives the client's principal
 //! from its certificate.
 
+use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::sync::Arc;
 use std::time::SystemTime;
@@ -8,7 +9,6 @@ use std::time::SystemTime;
 use chronik_broker::security::{
     PrincipalRules, SecurityProtocol, get_listener_override, resolve_listener_option,
 };
-use chronik_sorted::SortedMap;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
@@ -50,7 +50,7 @@ impl ListenerTls {
     /// # Errors
     /// A message that describes the missing or invalid setting.
     pub(super) fn read(
-        config: &SortedMap<String, String>,
+        config: &BTreeMap<String, String>,
         listener: &str,
         protocol: SecurityProtocol,
     ) -> Result<ListenerTls, String> {
@@ -99,7 +99,7 @@ impl ListenerTls {
 /// Returns whether a listener requests or requires client certificates. A SASL_SSL listener reads
 /// `ssl.client.auth` only with its listener prefix (KIP-684).
 pub(crate) fn read_client_auth(
-    config: &SortedMap<String, String>,
+    config: &BTreeMap<String, String>,
     listener: &str,
     protocol: SecurityProtocol,
 ) -> ClientAuth {
@@ -121,7 +121,7 @@ fn inline_key_store(chain: &str, key: &str) -> Store {
 
 /// Collects a listener's TLS settings from the broker configuration, without opening any file.
 fn read_tls_settings(
-    config: &SortedMap<String, String>,
+    config: &BTreeMap<String, String>,
     listener: &str,
     protocol: SecurityProtocol,
 ) -> Result<TlsSettings, String> {

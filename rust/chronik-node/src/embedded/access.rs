@@ -1,6 +1,7 @@
 //! The security of an embedded cluster: its test CA and token issuer, and the calls that change users and
 //! ACLs.
 
+use std::collections::BTreeMap;
 use std::panic::resume_unwind;
 use std::sync::Arc;
 use std::thread;
@@ -10,7 +11,6 @@ use chronik_broker::security::{
     EXPECTED_AUDIENCE, ITERATIONS, KEY_SET_URL, Mechanism, SecurityProtocol, TokenIssuer,
     resolve_listener_option, salted_password,
 };
-use chronik_sorted::SortedMap;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::alter_user_scram_credentials::{
     AlterUserScramCredentialsRequest, ScramCredentialDeletion, ScramCredentialUpsertion,
@@ -48,7 +48,7 @@ impl ClusterAccess {
     /// `acls` is set, a key set for tokens, and certificates. Then reads the listeners' settings from it.
     pub(super) fn prepare(
         options: &ClusterOptions,
-        config: &mut SortedMap<String, String>,
+        config: &mut BTreeMap<String, String>,
     ) -> Result<ClusterAccess, ClusterError> {
         let mut set_default = |name: &str, value: String| {
             config.entry(name.to_owned()).or_insert(value);
@@ -173,7 +173,7 @@ impl ClusterAccess {
 
 /// Defaults `ssl.client.auth` to `required` for the listeners for which the configuration provides a trust
 /// store.
-fn require_client_auth_if_truststore_is_set(config: &mut SortedMap<String, String>) {
+fn require_client_auth_if_truststore_is_set(config: &mut BTreeMap<String, String>) {
     for prefix in ["", "listener.name.ssl."] {
         let is_set =
             |key: &&str| config.get(&format!("{prefix}{key}")).is_some_and(|value| !value.is_empty());
@@ -194,7 +194,7 @@ fn randomness_error(what: &str) -> ClusterError {
 /// it connects to the nodes as a client.
 fn check_plain_is_enabled(
     options: &ClusterOptions,
-    config: &SortedMap<String, String>,
+    config: &BTreeMap<String, String>,
 ) -> Result<(), ClusterError> {
     const ENABLED: &str = "sasl.enabled.mechanisms";
     let Some(protocol) = options.security.filter(|protocol| protocol.has_sasl()) else { return Ok(()) };

@@ -3,12 +3,12 @@
 //!
 //! Tests: tests/api/test_leader_acks.py.
 
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Instant;
 
 use chronik_replica::LogPosition;
-use chronik_sorted::SortedMap;
 use chronik_wire::types::{NodeId, PartitionKey};
 
 use super::Cluster;
@@ -17,7 +17,7 @@ use super::quorums::poll_until;
 use crate::shard::Shard;
 use crate::{launch, limits};
 
-type Acknowledgements = SortedMap<(PartitionKey, NodeId), LogPosition>;
+type Acknowledgements = BTreeMap<(PartitionKey, NodeId), LogPosition>;
 
 impl Cluster {
     /// Waits until the leaders have applied what they have acknowledged so far, or are deposed. It does not wait

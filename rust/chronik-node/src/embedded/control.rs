@@ -1,11 +1,11 @@
 //! The methods of `Cluster` that change it: starting, stopping and freezing nodes, membership changes, link
 //! faults, topics, leader transfers, users and ACLs.
 
+use std::collections::BTreeMap;
 use std::num::NonZeroU64;
 use std::sync::Arc;
 use std::time::Instant;
 
-use chronik_sorted::SortedMap;
 use chronik_transport::peers::Bandwidth;
 use chronik_wire::types::NodeId;
 
@@ -230,7 +230,7 @@ impl Cluster {
         name: &str,
         partitions: Option<i32>,
         replication_factor: Option<i16>,
-        config: &SortedMap<String, String>,
+        config: &BTreeMap<String, String>,
     ) -> Result<(), ClusterError> {
         topics::create(&self.shards, name, partitions, replication_factor, config)
     }

@@ -1,9 +1,9 @@
 //! The methods of `Cluster` that only query it: addresses, leaders, credentials, counters, logs and the
 //! timeline.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::types::{NodeId, PartitionIndex, PartitionKey};
 
 use super::Cluster;
@@ -199,7 +199,7 @@ impl Cluster {
             let Some(first) = first.filter(|topic| topic.name.starts_with(&prefix)) else { continue };
             pending.extend(SEPARATORS.map(|separator| (format!("{prefix}{separator}"), used)));
             if let Some(letter) = letters.get(used) {
-                let cases = SortedSet::from([letter.to_ascii_lowercase(), letter.to_ascii_uppercase()]);
+                let cases = BTreeSet::from([letter.to_ascii_lowercase(), letter.to_ascii_uppercase()]);
                 pending.extend(cases.into_iter().map(|case| (format!("{prefix}{case}"), used + 1)));
             } else if *first.name == *prefix && prefix != name {
                 found.push(prefix);
@@ -209,13 +209,13 @@ impl Cluster {
     }
 
     /// Returns a node's counters by name. A restart does not reset them.
-    pub fn node_stats(&self, node: NodeId) -> Result<SortedMap<String, u64>, ClusterError> {
+    pub fn node_stats(&self, node: NodeId) -> Result<BTreeMap<String, u64>, ClusterError> {
         Ok(self.nodes.get(node)?.setup.counters.snapshot())
     }
 
     /// Returns the counters summed over all nodes.
-    pub fn stats(&self) -> SortedMap<String, u64> {
-        let mut sum = SortedMap::new();
+    pub fn stats(&self) -> BTreeMap<String, u64> {
+        let mut sum = BTreeMap::new();
         for record in self.nodes.all() {
             for (name, count) in record.setup.counters.snapshot() {
                 *sum.entry(name).or_insert(0) += count;

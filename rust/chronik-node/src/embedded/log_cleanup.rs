@@ -2,12 +2,12 @@
 //!
 //! Tests: tests/api/test_compaction.py, tests/api/test_advance.py.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Instant;
 
 use chronik_metadata::MetaImage;
 use chronik_replica::{Cleanup, Index, Term};
-use chronik_sorted::SortedMap;
 use chronik_wire::types::{NodeId, Offset, PartitionKey};
 
 use super::Cluster;
@@ -40,7 +40,7 @@ struct CleanupStatus {
     high_watermark: Offset,
 }
 
-type Statuses = SortedMap<(PartitionKey, NodeId), CleanupStatus>;
+type Statuses = BTreeMap<(PartitionKey, NodeId), CleanupStatus>;
 
 impl Cluster {
     /// Rolls the active segment of every partition of a topic and compacts the log, regardless of the dirty ratio.
@@ -103,7 +103,7 @@ pub(super) fn run_due_cleanup(
 /// producer that keeps writing does not prolong the wait.
 fn run_cleanup(
     runner: &NodeRunner,
-    mut pending: SortedMap<PartitionKey, CleanupPhase>,
+    mut pending: BTreeMap<PartitionKey, CleanupPhase>,
     wall_ms: i64,
     deadline: Instant,
 ) -> Result<Option<()>, ClusterError> {
@@ -122,7 +122,7 @@ fn run_cleanup(
 
 fn step_replica_cleanup(
     shard: &Shard,
-    phases: &SortedMap<PartitionKey, CleanupPhase>,
+    phases: &BTreeMap<PartitionKey, CleanupPhase>,
     latest: &MetaImage,
     wall_ms: i64,
 ) -> Statuses {

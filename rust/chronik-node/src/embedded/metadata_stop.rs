@@ -30,8 +30,9 @@ pub(super) fn watch<R: Send + 'static>(
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
     use chronik_log::{DiskFault, FaultPlan, FileScope};
-    use chronik_sorted::SortedMap;
 
     use super::super::disk::NodeDisk;
     use super::super::{Cluster, ClusterOptions};
@@ -40,14 +41,14 @@ mod tests {
     #[test]
     fn a_node_whose_metadata_replica_stops_shuts_down_and_can_be_restarted() {
         let cluster = Cluster::start(ClusterOptions::default()).unwrap();
-        cluster.create_topic("t", None, None, &SortedMap::new()).unwrap();
+        cluster.create_topic("t", None, None, &BTreeMap::new()).unwrap();
         let node = cluster.node_ids()[2];
         cluster.transfer_leader("t", 0, node).unwrap();
         let record = cluster.nodes.get(node).unwrap();
         let NodeDisk::Memory(disk) = &record.disk else { panic!("expected an in-memory disk") };
         let scope = FileScope::everywhere().in_dir("00000000000000000000000000000001-0");
         disk.inject_fault(FaultPlan { fault: DiskFault::Sync, scope, skip: 0, times: 1 });
-        cluster.create_topic("later", None, None, &SortedMap::new()).unwrap();
+        cluster.create_topic("later", None, None, &BTreeMap::new()).unwrap();
         let gone = cluster
             .shards
             .wait_for(limits::CONTROL_TIMEOUT, move |shard| shard.hosted_node(node).is_none().then_some(()));

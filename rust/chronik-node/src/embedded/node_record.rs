@@ -1,6 +1,7 @@
 //! The cluster handle's record of each node: its setup, addresses, disk and run state. The record outlives
 //! the node's restarts.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -8,7 +9,6 @@ use std::sync::Arc;
 use chronik_broker::{Interceptions, NodeState, NodeStatus, ProducerIdBase, Timeline};
 use chronik_metadata::Endpoint;
 use chronik_replica::SyncMode;
-use chronik_sorted::SortedMap;
 use chronik_wire::level::Level;
 use chronik_wire::types::NodeId;
 use parking_lot::{Mutex, MutexGuard};
@@ -86,7 +86,7 @@ pub(crate) struct ClusterContext {
     /// The memory budget of each node.
     pub(crate) memory_limit_bytes: usize,
     /// The broker configuration, already validated against the catalogue.
-    pub(crate) config: SortedMap<String, String>,
+    pub(crate) config: BTreeMap<String, String>,
     pub(crate) security: Arc<ClientSecurity>,
     /// The rules that count, delay or reject client requests.
     pub(crate) interceptions: Arc<Interceptions>,
@@ -262,7 +262,7 @@ pub(crate) fn prepare_node(
         contacts: Vec::new(),
         requests_admission: false,
         rack: Some(rack.clone()),
-        config: SortedMap::new(),
+        config: BTreeMap::new(),
         fetch_from_followers: options.fetch_from_followers,
         gate_cap_ms: options.gate_cap_ms,
         gate: options.gate_mode(),
@@ -308,18 +308,18 @@ fn offset_port(first: u16, index: i32) -> u16 {
     }
 }
 
-type NamedListeners = (Vec<(Arc<str>, BoundPort)>, SortedMap<String, Endpoint>);
+type NamedListeners = (Vec<(Arc<str>, BoundPort)>, BTreeMap<String, Endpoint>);
 
 /// Binds the listeners in the `listeners` setting, which a node has in addition to its default listener.
 /// Returns the bound ports and the advertised endpoints. The configured ports belong to the first node; each
 /// other node adds its `index`.
 fn bind_named_listeners(
-    config: &SortedMap<String, String>,
+    config: &BTreeMap<String, String>,
     host: &str,
     index: i32,
 ) -> Result<NamedListeners, ClusterError> {
     let node_port = |port: u16| offset_port(port, index);
-    let (mut ports, mut endpoints) = (Vec::new(), SortedMap::new());
+    let (mut ports, mut endpoints) = (Vec::new(), BTreeMap::new());
     for listener in kafka_listeners(config).map_err(ClusterError::InvalidOption)? {
         let port = bind(&listener.bind.host, node_port(listener.bind.port))?;
         let default_host = if is_unroutable(&listener.bind.host) { host } else { &listener.bind.host };

@@ -1,12 +1,12 @@
 //! The options of an embedded cluster, with their defaults and validation.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use chronik_broker::Profile;
 use chronik_broker::security::{Secret, SecurityProtocol};
 use chronik_replica::GateMode;
-use chronik_sorted::SortedMap;
 
 use super::error::ClusterError;
 use super::saved_state::Snapshot;
@@ -79,12 +79,12 @@ pub struct ClusterOptions {
     /// The security protocol of each node's default listener; `None` for plaintext without authentication.
     pub security: Option<SecurityProtocol>,
     /// SASL passwords by user name.
-    pub users: SortedMap<String, Secret>,
+    pub users: BTreeMap<String, Secret>,
     /// The initial ACLs. Any list, even an empty one, enables the authorizer. With `None`, the authorizer is
     /// off unless `config` names one.
     pub acls: Option<Vec<AclEntry>>,
     /// Broker configuration, with Kafka's keys and chronik's own keys.
-    pub config: SortedMap<String, String>,
+    pub config: BTreeMap<String, String>,
     /// Names the cluster in log lines and thread names; `None` for `cluster-1`, `cluster-2`, and so on.
     pub name: Option<String>,
     /// The random seed for elections and lossy links; `None` picks one (see
@@ -125,9 +125,9 @@ impl Default for ClusterOptions {
             transport: Transport::default(),
             shards: 1,
             security: None,
-            users: SortedMap::new(),
+            users: BTreeMap::new(),
             acls: None,
-            config: SortedMap::new(),
+            config: BTreeMap::new(),
             name: None,
             seed: None,
             profile: Profile::TEST,
@@ -165,7 +165,7 @@ const IN_PROCESS_DEFAULTS: [(&str, &str); 16] = [
 ];
 
 /// Adds the `IN_PROCESS_DEFAULTS` for the keys that `config` does not set.
-pub(crate) fn with_in_process_defaults(mut config: SortedMap<String, String>) -> SortedMap<String, String> {
+pub(crate) fn with_in_process_defaults(mut config: BTreeMap<String, String>) -> BTreeMap<String, String> {
     for (name, value) in IN_PROCESS_DEFAULTS {
         config.entry(name.to_owned()).or_insert_with(|| value.to_owned());
     }

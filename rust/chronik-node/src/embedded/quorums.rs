@@ -4,12 +4,12 @@
 //! Calls that wait for the cluster use this to skip a partition without a quorum, instead of waiting for a
 //! timeout.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use chronik_broker::{LocalCoordinator, NodeState};
 use chronik_metadata::MetaImage;
-use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::types::{NodeId, PartitionKey};
 
 use super::error::ClusterError;
@@ -21,8 +21,8 @@ pub(super) struct Quorums {
     /// The newest metadata image that a live node has applied.
     pub(super) image: Arc<MetaImage>,
     /// The live nodes that have a vote and a disk that is not stalled.
-    voters: SortedMap<NodeId, Arc<NodeState>>,
-    severed_links: SortedSet<(NodeId, NodeId)>,
+    voters: BTreeMap<NodeId, Arc<NodeState>>,
+    severed_links: BTreeSet<(NodeId, NodeId)>,
 }
 
 impl Quorums {
@@ -36,10 +36,10 @@ impl Quorums {
         let voters =
             voters.filter_map(|record| record.state_if_live()).filter(|state| state.membership.has_vote());
         let voters = voters.map(|state| (state.config.node, state)).collect();
-        let mut severed_links = SortedSet::new();
+        let mut severed_links = BTreeSet::new();
         if runner.links.has_faults() {
             severed_links = runner.shards.call(0, "reading the state of the links", |shard| {
-                let severed_links: SortedSet<_> = shard.links().borrow().severed().collect();
+                let severed_links: BTreeSet<_> = shard.links().borrow().severed().collect();
                 launch::ready_future(severed_links)
             })?;
         }

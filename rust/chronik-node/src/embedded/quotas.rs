@@ -2,7 +2,8 @@
 //!
 //! Tests: tests/api/test_quotas.py.
 
-use chronik_sorted::SortedMap;
+use std::collections::BTreeMap;
+
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::alter_client_quotas::{AlterClientQuotasRequest, EntityData, EntryData, OpData};
 
@@ -22,7 +23,7 @@ impl Cluster {
         &self,
         client_id: Option<&str>,
         user: Option<&str>,
-        rates: &SortedMap<String, Option<f64>>,
+        rates: &BTreeMap<String, Option<f64>>,
     ) -> Result<(), ClusterError> {
         let component = |kind: &str, name: Option<&str>| EntityData {
             entity_type: kind.to_owned(),

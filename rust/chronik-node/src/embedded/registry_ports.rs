@@ -4,12 +4,12 @@
 //! does not respond while the node is frozen. One more port belongs to the cluster. It stays open, and any
 //! live node serves its requests.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
 use chronik_http::Endpoints;
-use chronik_sorted::SortedMap;
 use chronik_wire::types::NodeId;
 use parking_lot::Mutex;
 
@@ -32,7 +32,7 @@ struct Ports {
     /// The configuration of the cluster's port, from which those of the nodes' ports are derived.
     site: SiteConfig,
     live_nodes: LiveNodes,
-    nodes: SortedMap<NodeId, NodePort>,
+    nodes: BTreeMap<NodeId, NodePort>,
     _cluster_port: ServedPort,
     thread: HttpThread,
 }
@@ -68,7 +68,7 @@ impl RegistryPorts {
             .map_err(|source| NodeError::System { what: "a thread", source })?;
         let address = port.address();
         let _cluster_port = thread.serve(port, site.clone()).map_err(|source| bind_error(address, source))?;
-        let ports = Ports { url, site, live_nodes, nodes: SortedMap::new(), _cluster_port, thread };
+        let ports = Ports { url, site, live_nodes, nodes: BTreeMap::new(), _cluster_port, thread };
         Ok(RegistryPorts(Mutex::new(Some(ports))))
     }
 

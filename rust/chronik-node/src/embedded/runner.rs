@@ -1,11 +1,11 @@
 //! Starts, stops, freezes and thaws the nodes of an embedded cluster on their shards.
 
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use chronik_broker::NodeStatus;
-use chronik_sorted::SortedMap;
 use chronik_wire::types::NodeId;
 
 use super::error::{ClusterError, timeout_error};
@@ -284,7 +284,7 @@ impl NodeRunner {
             incarnation,
             own_address: record.addresses.peer.map_or_else(String::new, |address| address.to_string()),
             addresses: addresses.collect(),
-            contacts: SortedMap::new(),
+            contacts: BTreeMap::new(),
             join_addresses: Vec::new(),
             inactivity_timeout: peer_inactivity_timeout(&record.setup.profile),
             // Nothing watches this signal, because `Cluster::remove_node` stops a removed node itself.

@@ -1,10 +1,11 @@
 //! The contents of a cluster snapshot: everything that is needed to restore the cluster, or to start a new
 //! cluster from the same state.
 
+use std::collections::BTreeMap;
+
 use chronik_broker::Subscriptions;
 use chronik_log::DiskImage;
 use chronik_metadata::config_catalogue;
-use chronik_sorted::SortedMap;
 use chronik_wire::types::NodeId;
 
 /// The contents of a cluster's disks at one instant, and which nodes were running.
@@ -19,8 +20,8 @@ pub struct Snapshot {
     /// The first producer id that has never been allocated.
     pub(super) next_producer_id: i64,
     /// The cluster's configuration, reduced to the settings for which [`is_portable_setting`] holds.
-    pub(super) config: SortedMap<String, String>,
-    pub(super) nodes: SortedMap<NodeId, NodeImage>,
+    pub(super) config: BTreeMap<String, String>,
+    pub(super) nodes: BTreeMap<NodeId, NodeImage>,
     /// The last subscriptions of the groups. A file does not have them.
     pub(super) subscriptions: Subscriptions,
 }

@@ -1,13 +1,13 @@
 //! Saves a snapshot to a single file and reads it back; docs/internals/data-format.md describes the layout. Every later
 //! release must be able to read every version of the format.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
 use std::path::Path;
 
 use bytes::Bytes;
 use chronik_log::{Disk, MemDisk};
-use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::codec::{Reader, Writer};
 use chronik_wire::types::NodeId;
 
@@ -146,7 +146,7 @@ fn encode(snapshot: &Snapshot) -> Result<Writer, FormatError> {
     out.put_unsigned_varint(snapshot.config.len() as u32);
     snapshot.config.iter().flat_map(|(name, value)| [name, value]).for_each(|text| put_text(&mut out, text));
     out.put_unsigned_varint(snapshot.nodes.len() as u32);
-    let (mut disks, mut blocks) = (Vec::new(), SortedSet::new());
+    let (mut disks, mut blocks) = (Vec::new(), BTreeSet::new());
     for (node_index, (node, image)) in snapshot.nodes.iter().enumerate() {
         out.put_i32(node.0);
         put_text(&mut out, &image.rack);
@@ -184,7 +184,7 @@ fn decode(content: Bytes) -> Result<Snapshot, FormatError> {
     let initial_members = (reader.read_i32()?, reader.read_bounded_varint(limits::NODES_MAX)?);
     let (next_node_id, wall_ms, next_producer_id) =
         (reader.read_i32()?, reader.read_i64()?, reader.read_i64()?);
-    let mut config = SortedMap::new();
+    let mut config = BTreeMap::new();
     for _ in 0..reader.read_unsigned_varint()? {
         config.extend(
             Some((read_text(reader)?, read_text(reader)?)).filter(|(name, _)| is_portable_setting(name)),

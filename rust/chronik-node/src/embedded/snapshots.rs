@@ -10,10 +10,10 @@
 //! 2. The contents of each disk are replaced with those in the snapshot.
 //! 3. The nodes that were running at the time of the snapshot start together, on their current addresses.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use chronik_broker::Subscriptions;
-use chronik_sorted::SortedMap;
 use chronik_wire::types::NodeId;
 
 use super::error::ClusterError;
@@ -52,7 +52,7 @@ impl Snapshot {
                 NodeImage { rack: record.rack.clone(), disk: record.disk.capture_image()?, was_running },
             ))
         });
-        let images: Result<SortedMap<_, _>, ClusterError> = images.collect();
+        let images: Result<BTreeMap<_, _>, ClusterError> = images.collect();
         set_all_paused(false, nodes, shards)?;
         let mut config = options.config.clone();
         config.retain(|name, _| is_portable_setting(name));

@@ -5,13 +5,12 @@
 //!
 //! Tests: tests/api/test_scope.py.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use chronik_broker::NodeState;
 use chronik_metadata::MetaImage;
 use chronik_replica::Watch;
-use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::types::TopicId;
 
 use crate::limits;
@@ -22,7 +21,7 @@ pub(super) struct TopicChanges {
     /// The image whose partitions are watched.
     image: Arc<MetaImage>,
     /// The watch on each running node, by the node's incarnation.
-    watches: SortedMap<u64, Watch>,
+    watches: BTreeMap<u64, Watch>,
     /// The most recently changed topics, oldest first.
     recent: VecDeque<Arc<str>>,
     /// The position after the last entry of `recent`.
@@ -42,7 +41,7 @@ impl TopicChanges {
             self.watches =
                 nodes.iter().map(|node| (node.config.incarnation, node.watch_replicas())).collect();
         }
-        let mut changed: SortedSet<TopicId> = image.topics_changed_since(&self.image).into_iter().collect();
+        let mut changed: BTreeSet<TopicId> = image.topics_changed_since(&self.image).into_iter().collect();
         for watch in self.watches.values_mut() {
             for id in &changed {
                 match (self.image.topic_by_id(*id), image.topic_by_id(*id)) {

@@ -28,7 +28,7 @@ pub(super) fn create(
     name: &str,
     partitions: Option<i32>,
     replication_factor: Option<i16>,
-    config: &chronik_sorted::SortedMap<String, String>,
+    config: &std::collections::BTreeMap<String, String>,
 ) -> Result<(), ClusterError> {
     let configs = config
         .iter()

@@ -4,6 +4,7 @@
 //! listener responds while the shards are still opening their logs. The Schema Registry parses and compares
 //! schemas on worker threads, so a large schema delays neither Kafka clients nor other requests.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -11,7 +12,6 @@ use std::time::Instant;
 
 use chronik_broker::{Histogram, NodeState};
 use chronik_http::{BrokerTask, Endpoints, LocalNode, WorkerTask};
-use chronik_sorted::SortedMap;
 use tokio::runtime::Handle;
 
 use super::http_thread::{HttpThread, ServedPort, SiteConfig};
@@ -39,7 +39,7 @@ impl LocalNode for RunningNode {
         &self.state
     }
 
-    fn stats(&self) -> SortedMap<String, u64> {
+    fn stats(&self) -> BTreeMap<String, u64> {
         self.counters.snapshot()
     }
 
@@ -47,7 +47,7 @@ impl LocalNode for RunningNode {
         &self.counters.io.sync_timings
     }
 
-    fn certificate_expiries(&self) -> SortedMap<(String, &'static str), u64> {
+    fn certificate_expiries(&self) -> BTreeMap<(String, &'static str), u64> {
         self.tls.iter().flat_map(|context| context.expiries()).collect()
     }
 

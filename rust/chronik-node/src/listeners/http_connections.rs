@@ -4,10 +4,10 @@
 //! could delay a health check until the node is considered dead.
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use chronik_http::Activity;
-use chronik_sorted::SortedMap;
 use tokio::sync::Notify;
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, timeout_at};
@@ -18,7 +18,7 @@ use crate::limits;
 pub(super) struct HttpConnections {
     max: usize,
     /// By id, which is also the order in which they were accepted.
-    open: RefCell<SortedMap<u64, OpenConnection>>,
+    open: RefCell<BTreeMap<u64, OpenConnection>>,
     next_id: Cell<u64>,
     closed: Notify,
 }

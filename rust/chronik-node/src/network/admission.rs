@@ -219,9 +219,8 @@ impl Drop for ConnectionPermit {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::collections::BTreeMap;
     use std::net::Ipv4Addr;
-
-    use chronik_sorted::SortedMap;
 
     const CLIENT_IP: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 0, 0, 2));
     const OVERRIDDEN_IP: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 0, 0, 1));
@@ -229,7 +228,7 @@ mod tests {
     const NODE_2: NodeId = NodeId(2);
 
     fn settings(max_connections: usize, max_connections_per_ip: usize) -> ConnectionSettings {
-        let per_ip_overrides = SortedMap::from([(OVERRIDDEN_IP.to_string(), 1)]);
+        let per_ip_overrides = BTreeMap::from([(OVERRIDDEN_IP.to_string(), 1)]);
         ConnectionSettings {
             max_connections,
             max_connections_per_ip,

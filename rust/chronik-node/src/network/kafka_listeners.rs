@@ -4,11 +4,11 @@
 //! containers and one for tools on the host. As in Kafka, a client receives the broker addresses that belong
 //! to the listener through which it connected.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
 use chronik_broker::security::SecurityProtocol;
-use chronik_sorted::{SortedMap, SortedSet};
 
 use crate::network::address::HostPort;
 
@@ -48,7 +48,7 @@ pub struct KafkaListener {
 ///
 /// # Errors
 /// A listener setting is invalid. The message names the problem and the remedy.
-pub fn kafka_listeners(config: &SortedMap<String, String>) -> Result<Vec<KafkaListener>, String> {
+pub fn kafka_listeners(config: &BTreeMap<String, String>) -> Result<Vec<KafkaListener>, String> {
     let mut advertised = advertised_listeners(config)?;
     let mut listeners = Vec::new();
     let mut pinned = listener_names(config, "chronik.pinned.listeners");
@@ -87,7 +87,7 @@ pub fn kafka_listeners(config: &SortedMap<String, String>) -> Result<Vec<KafkaLi
 
 /// Returns a listener's security protocol, from `listener.security.protocol.map` or else from the listener's
 /// name.
-fn protocol_of(config: &SortedMap<String, String>, name: &str) -> Result<SecurityProtocol, String> {
+fn protocol_of(config: &BTreeMap<String, String>, name: &str) -> Result<SecurityProtocol, String> {
     const MAP: &str = "listener.security.protocol.map";
     let controller_names = controller_listener_names(config);
     let listener_prefix = format!("listener.name.{}.", name.to_lowercase());
@@ -129,11 +129,11 @@ fn protocol_of(config: &SortedMap<String, String>, name: &str) -> Result<Securit
 }
 
 /// Returns the names in `controller.listener.names`, in upper case.
-pub(crate) fn controller_listener_names(config: &SortedMap<String, String>) -> SortedSet<String> {
+pub(crate) fn controller_listener_names(config: &BTreeMap<String, String>) -> BTreeSet<String> {
     listener_names(config, "controller.listener.names")
 }
 
-fn listener_names(config: &SortedMap<String, String>, key: &str) -> SortedSet<String> {
+fn listener_names(config: &BTreeMap<String, String>, key: &str) -> BTreeSet<String> {
     split_list(config.get(key).map_or("", String::as_str)).map(str::to_uppercase).collect()
 }
 
@@ -142,7 +142,7 @@ fn listener_names(config: &SortedMap<String, String>, key: &str) -> SortedSet<St
 /// # Errors
 /// `advertised.listeners` is malformed or contains an unroutable host.
 pub fn advertised_address_if_listeners_unset(
-    config: &SortedMap<String, String>,
+    config: &BTreeMap<String, String>,
 ) -> Result<Option<HostPort>, String> {
     if config.contains_key("listeners") {
         return Ok(None);
@@ -156,7 +156,7 @@ pub(crate) fn is_unroutable(host: &str) -> bool {
 }
 
 /// Returns the name and advertised address of each listener. The port is 0 if the entry has none.
-fn advertised_listeners(config: &SortedMap<String, String>) -> Result<Vec<(String, HostPort)>, String> {
+fn advertised_listeners(config: &BTreeMap<String, String>) -> Result<Vec<(String, HostPort)>, String> {
     let to_advertised = |ListenerEntry { name, host, port }: ListenerEntry| {
         if is_unroutable(&host) {
             return Err(format!(
@@ -185,7 +185,7 @@ pub struct ListenerEntry {
 
 /// Parses the listener list in the setting `key`. Kafka's controller listeners are skipped, because chronik
 /// nodes communicate through their Raft listeners.
-fn parse_entries(config: &SortedMap<String, String>, key: &str) -> Result<Vec<ListenerEntry>, String> {
+fn parse_entries(config: &BTreeMap<String, String>, key: &str) -> Result<Vec<ListenerEntry>, String> {
     let controller_names = controller_listener_names(config);
     let mut entries = parse_listener_list(key, config.get(key).map_or("", String::as_str))?;
     entries.retain(|entry| !controller_names.contains(&entry.name));
@@ -197,7 +197,7 @@ fn parse_entries(config: &SortedMap<String, String>, key: &str) -> Result<Vec<Li
 /// # Errors
 /// An entry is malformed, or a name occurs twice.
 pub fn parse_listener_list(key: &str, list: &str) -> Result<Vec<ListenerEntry>, String> {
-    let mut names = SortedSet::new();
+    let mut names = BTreeSet::new();
     let mut entries = Vec::new();
     for part in split_list(list) {
         let invalid = |what: &str| format!("{key}: {part:?} {what}; expected NAME://host:port");
@@ -227,7 +227,7 @@ pub fn parse_listener_list(key: &str, list: &str) -> Result<Vec<ListenerEntry>, 
 mod tests {
     use super::*;
 
-    fn config(pairs: &[(&str, &str)]) -> SortedMap<String, String> {
+    fn config(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {
         pairs.iter().map(|&(name, value)| (name.to_owned(), value.to_owned())).collect()
     }
 

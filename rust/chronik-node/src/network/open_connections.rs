@@ -1,12 +1,12 @@
 //! Tracks the client connections of one node on one shard, so that a test can close them.
 
 use std::cell::{OnceCell, RefCell};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use chronik_broker::{Connection, Interceptions};
-use chronik_sorted::SortedMap;
 use chronik_wire::codec::Reader;
 use chronik_wire::header::RequestHeader;
 use tokio::sync::Notify;
@@ -14,7 +14,7 @@ use tokio::task::AbortHandle;
 
 /// The open connections by ID. The connection limits bound their number.
 pub(crate) struct OpenConnections {
-    open: RefCell<SortedMap<u64, Rc<ConnectionEntry>>>,
+    open: RefCell<BTreeMap<u64, Rc<ConnectionEntry>>>,
     closed: Notify,
     interceptions: Arc<Interceptions>,
 }

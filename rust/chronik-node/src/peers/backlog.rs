@@ -3,10 +3,9 @@
 //! After the thaw, the node processes the backlog gradually, interleaved with new client requests. This
 //! imitates a suspended process that resumes with full socket buffers and waiting clients.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 use chronik_broker::PeerMessage;
-use chronik_sorted::SortedMap;
 use chronik_wire::types::NodeId;
 
 use crate::limits;
@@ -14,7 +13,7 @@ use crate::limits;
 /// A bounded buffer of messages for one node, in FIFO order per sender.
 #[derive(Default)]
 pub(crate) struct Backlog {
-    by_sender: SortedMap<NodeId, VecDeque<PeerMessage>>,
+    by_sender: BTreeMap<NodeId, VecDeque<PeerMessage>>,
     length: usize,
 }
 

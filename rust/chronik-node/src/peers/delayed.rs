@@ -1,8 +1,9 @@
 //! Holds the messages in flight on links with an injected delay. A message in flight is delivered even if its
 //! link is cut in the meantime.
 
+use std::collections::BTreeMap;
+
 use chronik_broker::PeerMessage;
-use chronik_sorted::SortedMap;
 use chronik_wire::types::NodeId;
 
 use crate::limits;
@@ -18,8 +19,8 @@ pub(crate) struct DelayedMessage {
 /// were sent.
 #[derive(Default)]
 pub(crate) struct DelayQueue {
-    by_arrival: SortedMap<(u64, u64), DelayedMessage>,
-    links: SortedMap<(NodeId, NodeId), InFlightOnLink>,
+    by_arrival: BTreeMap<(u64, u64), DelayedMessage>,
+    links: BTreeMap<(NodeId, NodeId), InFlightOnLink>,
     next_sequence: u64,
 }
 

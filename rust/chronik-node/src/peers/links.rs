@@ -1,7 +1,8 @@
 //! Injected faults on the links between nodes, per direction. Faults are applied when a message is sent, so
 //! they behave the same with the in-process and the TCP transport.
 
-use chronik_sorted::SortedMap;
+use std::collections::BTreeMap;
+
 use chronik_splitmix::SplitMix;
 use chronik_transport::peers::LimitedLinks;
 use chronik_wire::types::NodeId;
@@ -29,14 +30,14 @@ pub(crate) enum LinkDecision {
 pub(crate) struct Links {
     /// The bandwidth limits, which apply before the other faults.
     pub(crate) limited: LimitedLinks,
-    faults: SortedMap<(NodeId, NodeId), LinkFault>,
+    faults: BTreeMap<(NodeId, NodeId), LinkFault>,
     random: SplitMix,
 }
 
 impl Links {
     /// Creates links without faults. `seed` determines which messages a lossy link drops.
     pub(crate) fn new(seed: u64) -> Links {
-        Links { limited: LimitedLinks::default(), faults: SortedMap::new(), random: SplitMix::new(seed) }
+        Links { limited: LimitedLinks::default(), faults: BTreeMap::new(), random: SplitMix::new(seed) }
     }
 
     /// Decides whether the next message from `from` to `to` is sent, dropped or delayed.

@@ -11,8 +11,9 @@ mod review;
 mod server;
 mod summary;
 
+use std::collections::BTreeMap;
+
 use chronik_broker::security::SecurityProtocol;
-use chronik_sorted::SortedMap;
 
 use self::review::SecurityReview;
 pub use self::summary::{PortSecurity, SecuritySummary, load_and_summarize_security};
@@ -22,7 +23,7 @@ pub use self::summary::{PortSecurity, SecuritySummary, load_and_summarize_securi
 /// # Errors
 /// One message for each setting that would leave a protection off.
 pub fn review_security(
-    config: &SortedMap<String, String>,
+    config: &BTreeMap<String, String>,
     has_raft_listener: bool,
 ) -> Result<Vec<String>, Vec<String>> {
     let mut review = SecurityReview::new(config, None).map_err(|error| vec![error])?;
@@ -35,7 +36,7 @@ pub fn review_security(
 /// settings between clusters with different protocols, so an unused setting without a listener prefix is
 /// accepted.
 pub(crate) fn review_test_cluster(
-    config: &SortedMap<String, String>,
+    config: &BTreeMap<String, String>,
     protocol: Option<SecurityProtocol>,
 ) -> Result<Vec<String>, Vec<String>> {
     // The caller reports invalid listeners.

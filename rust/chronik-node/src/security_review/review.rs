@@ -1,8 +1,9 @@
 //! The state of a security review: the configuration, its listeners, and the errors and warnings found so
 //! far.
 
+use std::collections::BTreeMap;
+
 use chronik_broker::security::SecurityProtocol;
-use chronik_sorted::SortedMap;
 
 use crate::client_security::read_client_auth;
 use crate::network::kafka_listeners::kafka_listeners;
@@ -30,7 +31,7 @@ impl ReviewedListener {
 }
 
 pub(super) struct SecurityReview<'a> {
-    pub(super) config: &'a SortedMap<String, String>,
+    pub(super) config: &'a BTreeMap<String, String>,
     /// Never empty. A listener without a name is named after its protocol.
     pub(super) listeners: Vec<ReviewedListener>,
     pub(super) errors: Vec<String>,
@@ -41,7 +42,7 @@ impl<'a> SecurityReview<'a> {
     /// Starts a review. `unnamed` is the protocol of a listener that exists in addition to those in the
     /// `listeners` setting.
     pub(super) fn new(
-        config: &'a SortedMap<String, String>,
+        config: &'a BTreeMap<String, String>,
         unnamed: Option<SecurityProtocol>,
     ) -> Result<SecurityReview<'a>, String> {
         let named = kafka_listeners(config)?;

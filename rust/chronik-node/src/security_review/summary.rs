@@ -1,8 +1,9 @@
 //! Describes what protects each port of a server, for the output of `--check`.
 
+use std::collections::BTreeMap;
+
 use chronik_broker::security::ANONYMOUS;
 use chronik_metadata::config_catalogue::check_broker_config;
-use chronik_sorted::SortedMap;
 
 use super::review::{AUTHORIZER, ReviewedListener, SUPER_USERS, SecurityReview};
 use crate::client_security::{ClientSecurity, ListenerSecurity};
@@ -38,7 +39,7 @@ pub struct SecuritySummary {
 ///
 /// # Errors
 /// The first error, as one line that contains no secret.
-pub fn load_and_summarize_security(config: &SortedMap<String, String>) -> Result<SecuritySummary, String> {
+pub fn load_and_summarize_security(config: &BTreeMap<String, String>) -> Result<SecuritySummary, String> {
     let (config, _) = check_broker_config(config).map_err(|errors| errors.join("; "))?;
     let clients = ClientSecurity::read(&config, None, &kafka_listeners(&config)?)?;
     let peers = PeerSecurity::read(&config)?;

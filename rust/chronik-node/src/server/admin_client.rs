@@ -1,9 +1,9 @@
 //! Reaches the nodes of a running cluster through their Raft listeners, for `chronik-server level` and `cluster`.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
-use chronik_sorted::SortedMap;
 use chronik_wire::types::NodeId;
 
 use super::joining::{admin_handshake, build_runtime};
@@ -29,7 +29,7 @@ impl AdminClient {
     pub fn new(
         addresses: &[HostPort],
         cluster_name: &str,
-        config: &SortedMap<String, String>,
+        config: &BTreeMap<String, String>,
     ) -> Result<AdminClient, NodeError> {
         Ok(AdminClient {
             addresses: addresses.iter().map(HostPort::to_string).collect(),
@@ -43,7 +43,7 @@ impl AdminClient {
     ///
     /// # Errors
     /// No node responds. The message has the reason for each address.
-    pub fn fetch_members(&self) -> Result<SortedMap<NodeId, String>, String> {
+    pub fn fetch_members(&self) -> Result<BTreeMap<NodeId, String>, String> {
         let mut problems = Vec::new();
         for address in &self.addresses {
             match self.request(address, AdminRequest::Join) {

@@ -1,10 +1,10 @@
 //! The client behind `chronik-server backup`: keeps one backup session open on each node of a running cluster.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Instant;
 
 use chronik_broker::backup::{BackupRequest, BackupResponse};
-use chronik_sorted::SortedMap;
 use chronik_wire::types::NodeId;
 use futures_util::future::join_all;
 
@@ -21,7 +21,7 @@ use crate::peers::tcp::{ANY_NODE, Handshake, PeerSecurity, hash_identifier};
 pub struct BackupClient {
     route: Route,
     contacts: Vec<NodeId>,
-    connections: SortedMap<NodeId, BackupConnection>,
+    connections: BTreeMap<NodeId, BackupConnection>,
     pinged_at: Instant,
     runtime: tokio::runtime::Runtime,
 }
@@ -30,7 +30,7 @@ enum Route {
     /// Through the node that runs on a local data directory.
     Local(BackupEndpoint),
     /// Directly to the peer listeners.
-    Peers { addresses: SortedMap<NodeId, String>, handshake: Box<Handshake>, security: PeerSecurity },
+    Peers { addresses: BTreeMap<NodeId, String>, handshake: Box<Handshake>, security: PeerSecurity },
 }
 
 impl BackupClient {
@@ -51,7 +51,7 @@ impl BackupClient {
             )
         })?;
         let (contacts, connections) =
-            ([node].into_iter().chain(peers).collect(), SortedMap::from([(node, connection)]));
+            ([node].into_iter().chain(peers).collect(), BTreeMap::from([(node, connection)]));
         Ok(Some(BackupClient {
             route: Route::Local(endpoint),
             contacts,
@@ -91,7 +91,7 @@ impl BackupClient {
                     return Ok(BackupClient {
                         route,
                         contacts,
-                        connections: SortedMap::new(),
+                        connections: BTreeMap::new(),
                         pinged_at: Instant::now(),
                         runtime,
                     });

@@ -1,11 +1,11 @@
 //! The checks of a start that neither bind a port nor write a file. `chronik-server --check` runs the same ones.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use chronik_broker::Profile;
 use chronik_log::{ReadOnlyDisk, read_owner};
 use chronik_metadata::config_catalogue;
-use chronik_sorted::SortedMap;
 use chronik_wire::types::NodeId;
 
 use super::options::NodeOptions;
@@ -20,7 +20,7 @@ use crate::system::data_dir::check_data_dir;
 
 /// What the checks have parsed and loaded.
 pub(super) struct CheckedOptions {
-    pub(super) config: SortedMap<String, String>,
+    pub(super) config: BTreeMap<String, String>,
     pub(super) warnings: Vec<String>,
     pub(super) profile: Profile,
     pub(super) named: Vec<KafkaListener>,

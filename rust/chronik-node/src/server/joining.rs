@@ -5,12 +5,12 @@
 //! queries its join addresses until one responds. Any other node bootstraps a new cluster together with its
 //! configured peers.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Instant;
 
 use chronik_broker::stored::read_metadata;
 use chronik_log::{Disk, InitialMembers, LogError, NodeIdentity, StoredLevels};
-use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::level::{Level, LevelSupport};
 use chronik_wire::types::{DirectoryId, NodeId};
 
@@ -27,7 +27,7 @@ pub(super) struct StartupMembership {
     /// The nodes with which the cluster was or will be bootstrapped, sorted by ID.
     pub(super) initial_members: Vec<NodeId>,
     /// Nodes of the running cluster and the addresses of their peer listeners.
-    pub(super) contacts: SortedMap<NodeId, String>,
+    pub(super) contacts: BTreeMap<NodeId, String>,
     /// Whether the disk is empty, and the node will try to bootstrap a cluster.
     pub(super) is_founding: bool,
 }
@@ -61,10 +61,10 @@ pub(super) fn resolve_membership(
         return Ok(StartupMembership { initial_members, contacts, is_founding: false });
     }
     if options.join.is_empty() {
-        let initial_members: SortedSet<NodeId> = options.peers.keys().copied().chain([node]).collect();
+        let initial_members: BTreeSet<NodeId> = options.peers.keys().copied().chain([node]).collect();
         return Ok(StartupMembership {
             initial_members: initial_members.into_iter().collect(),
-            contacts: SortedMap::new(),
+            contacts: BTreeMap::new(),
             is_founding: true,
         });
     }
@@ -84,7 +84,7 @@ fn discover_cluster(
     options: &NodeOptions,
     own_address: String,
     security: &PeerSecurity,
-) -> Result<(InitialMembers, SortedMap<NodeId, String>), NodeError> {
+) -> Result<(InitialMembers, BTreeMap<NodeId, String>), NodeError> {
     let runtime = build_runtime()?;
     let own = admin_handshake(options.node, &options.cluster_name, own_address);
     let started_at = Instant::now();

@@ -1,8 +1,9 @@
 //! The client side of `chronik-server level`: reads each node's release and level from its handshake, and raises the
 //! level.
 
+use std::collections::BTreeMap;
+
 use chronik_log::StoredLevels;
-use chronik_sorted::SortedMap;
 use chronik_wire::level::{Level, LevelSupport};
 use chronik_wire::types::NodeId;
 
@@ -35,7 +36,7 @@ impl LevelClient {
     pub fn new(
         addresses: &[HostPort],
         cluster_name: &str,
-        config: &SortedMap<String, String>,
+        config: &BTreeMap<String, String>,
     ) -> Result<LevelClient, NodeError> {
         AdminClient::new(addresses, cluster_name, config).map(LevelClient)
     }

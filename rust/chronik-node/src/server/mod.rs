@@ -17,6 +17,7 @@ mod removal;
 mod second_cluster;
 mod watchdog;
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -27,7 +28,6 @@ use chronik_broker::{DiskUser, LocalFuture};
 use chronik_log::{Disk, MemDisk};
 use chronik_metadata::Endpoint;
 use chronik_replica::{GateMode, SyncMode};
-use chronik_sorted::SortedMap;
 use chronik_wire::level::Level;
 use chronik_wire::types::NodeId;
 use parking_lot::Mutex;
@@ -154,7 +154,7 @@ impl NodeServer {
             requests_admission: options.requests_admission(),
             min_level: Level::OLDEST,
             rack: options.rack.clone(),
-            config: SortedMap::new(),
+            config: BTreeMap::new(),
             fetch_from_followers: options.fetch_from_followers,
             gate_cap_ms: options.gate_cap_ms,
             gate: GateMode::On,
@@ -529,7 +529,7 @@ impl NodeServer {
     }
 
     /// Returns the node's counters by name.
-    pub fn stats(&self) -> SortedMap<String, u64> {
+    pub fn stats(&self) -> BTreeMap<String, u64> {
         self.counters.snapshot()
     }
 }
@@ -547,7 +547,7 @@ impl Drop for NodeServer {
 fn bind_all(
     options: &NodeOptions,
     named: Vec<KafkaListener>,
-) -> Result<(BoundPorts, SortedMap<String, Endpoint>), NodeError> {
+) -> Result<(BoundPorts, BTreeMap<String, Endpoint>), NodeError> {
     let default_listener_name =
         named.first().filter(|_| named.len() > 1).map(|first| first.name.as_str().into());
     let bind = |address: &HostPort| {
@@ -557,7 +557,7 @@ fn bind_all(
     let default_listener = bind(&options.kafka)?;
     let pinned = options.pinned_port.map(|port| bind(&HostPort { host: options.kafka.host.clone(), port }));
     let raft = options.raft.as_ref().map(bind);
-    let (mut others, mut endpoints) = (Vec::new(), SortedMap::new());
+    let (mut others, mut endpoints) = (Vec::new(), BTreeMap::new());
     for listener in named.into_iter().skip(1) {
         let port = bind(&listener.bind)?;
         let advertised_address =

@@ -1,6 +1,7 @@
 //! What `chronik-server backup`, `restore` and `recover` need from the I/O layer: access to a data directory without
 //! a running node, new ids, and the state of the old cluster's nodes.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{File, TryLockError};
 use std::io::{self, ErrorKind};
 use std::path::Path;
@@ -8,7 +9,6 @@ use std::sync::Arc;
 
 use chronik_broker::DiskUser;
 use chronik_log::{Disk, recovery_marker};
-use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::types::{DirectoryId, NodeId};
 
 use super::joining::{admin_handshake, build_runtime};
@@ -105,14 +105,14 @@ pub fn find_running_nodes(
     options: &NodeOptions,
     cluster_id: &str,
     addresses: &[(NodeId, HostPort)],
-) -> Result<SortedMap<NodeId, String>, NodeError> {
+) -> Result<BTreeMap<NodeId, String>, NodeError> {
     let security = PeerSecurity::read(&options.config).map_err(NodeError::InvalidOption)?;
     let own = Handshake {
         cluster_id: hash_identifier(cluster_id),
         ..admin_handshake(ANY_NODE, &options.cluster_name, String::new())
     };
     let runtime = build_runtime()?;
-    let addresses: SortedSet<_> =
+    let addresses: BTreeSet<_> =
         addresses.iter().map(|(node, address)| (*node, address.to_string())).collect();
     let probe = |(node, address): (NodeId, String)| match runtime.block_on(admin::fetch_handshake(
         &address,

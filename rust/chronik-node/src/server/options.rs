@@ -1,9 +1,9 @@
 //! The options of a standalone node, and their validation.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use chronik_broker::Profile;
-use chronik_sorted::SortedMap;
 use chronik_wire::types::NodeId;
 
 use crate::error::NodeError;
@@ -62,7 +62,7 @@ pub struct NodeOptions {
     pub raft_advertised: Option<HostPort>,
     /// The other nodes and their Raft addresses. A new cluster is bootstrapped with these nodes and this one
     /// as its voters. A node that already belongs to a cluster, or that joins one, uses only the addresses.
-    pub peers: SortedMap<NodeId, HostPort>,
+    pub peers: BTreeMap<NodeId, HostPort>,
     /// The Raft addresses of a running cluster to join. The node may have been a member before, with this
     /// disk or with one that was lost. Empty for a node that bootstraps a cluster with its peers.
     pub join: Vec<HostPort>,
@@ -79,7 +79,7 @@ pub struct NodeOptions {
     /// The memory that the node stays within, or `None` for the [default](crate::default_memory_limit).
     pub memory_limit_bytes: Option<usize>,
     /// Broker settings under their Kafka names, including the replication defaults.
-    pub config: SortedMap<String, String>,
+    pub config: BTreeMap<String, String>,
     /// The keys of `config` that the operator has not set, so that the node can adopt the cluster's values.
     pub defaulted_keys: Vec<String>,
     /// The Raft and heartbeat timers.
@@ -106,7 +106,7 @@ impl NodeOptions {
             http_hosts: Vec::new(),
             raft: None,
             raft_advertised: None,
-            peers: SortedMap::new(),
+            peers: BTreeMap::new(),
             join: Vec::new(),
             auto_readmit: AutoReadmit::Never,
             rack: None,
@@ -114,7 +114,7 @@ impl NodeOptions {
             durability: Durability::Fsync,
             shards: None,
             memory_limit_bytes: None,
-            config: SortedMap::new(),
+            config: BTreeMap::new(),
             defaulted_keys: Vec::new(),
             profile: Profile::SERVER,
             fetch_from_followers: true,
@@ -166,6 +166,6 @@ impl NodeOptions {
     }
 }
 
-pub(super) fn addresses_of(peers: &SortedMap<NodeId, HostPort>) -> SortedMap<NodeId, String> {
+pub(super) fn addresses_of(peers: &BTreeMap<NodeId, HostPort>) -> BTreeMap<NodeId, String> {
     peers.iter().map(|(node, address)| (*node, address.to_string())).collect()
 }

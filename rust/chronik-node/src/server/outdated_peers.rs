@@ -3,11 +3,11 @@
 //! A start upgrades the data directory (`broker/shard/upgrade.rs`). The node could then neither work with such a peer nor
 //! return to the earlier release, so this check runs before the start changes anything.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use chronik_broker::stored::read_metadata;
 use chronik_log::{Disk, ReadOnlyDisk, read_levels};
-use chronik_sorted::SortedSet;
 use chronik_wire::level::Level;
 use futures_util::future::join_all;
 
@@ -27,7 +27,7 @@ pub(super) fn check(options: &NodeOptions, security: &PeerSecurity) -> Result<()
         return Ok(());
     }
     let others = options.peers.iter().filter(|(node, _)| **node != options.node).map(|(_, address)| address);
-    let mut addresses: SortedSet<String> = others.chain(&options.join).map(HostPort::to_string).collect();
+    let mut addresses: BTreeSet<String> = others.chain(&options.join).map(HostPort::to_string).collect();
     // Nodes that joined later are only in the metadata.
     if let Some(image) = disk.filter(|_| stored.is_some()).and_then(|disk| read_metadata(&disk).ok()) {
         let others = image.brokers.values().filter(|broker| broker.id != options.node);

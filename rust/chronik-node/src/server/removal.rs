@@ -1,8 +1,8 @@
 //! The client behind `chronik-server remove`: starts, follows and cancels a removal through the cluster's peer listeners.
 
+use std::collections::BTreeMap;
 use std::time::Instant;
 
-use chronik_sorted::SortedMap;
 use chronik_wire::types::NodeId;
 
 use super::joining::{admin_handshake, build_runtime};
@@ -33,7 +33,7 @@ impl<'a> RemovalClient<'a> {
         node: NodeId,
         addresses: &[HostPort],
         cluster_name: &'a str,
-        config: &SortedMap<String, String>,
+        config: &BTreeMap<String, String>,
     ) -> Result<RemovalClient<'a>, NodeError> {
         let security = PeerSecurity::read(config).map_err(NodeError::InvalidOption)?;
         let mut client =

@@ -2,6 +2,8 @@
 //! its tasks, and the messages that wait while it is frozen.
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -11,8 +13,6 @@ use chronik_replica::{
     ColdRead, Host, HostConfig, LogTaskKind, LogTaskReport, MemoryUse, ReplicaError, SyncJob, SyncMode,
     SyncReport, TurnOutput,
 };
-use chronik_sorted::SortedMap;
-use chronik_sorted::map::Entry;
 use chronik_transport::connection::{ClientMemory, RequestBudget};
 use chronik_transport::peers::SendMode;
 use chronik_wire::types::NodeId;
@@ -100,7 +100,7 @@ pub(crate) struct HostedNode {
     /// The last result of [`HeapPeaks::is_worth_returning`], so that a turn needs no lock.
     has_heap_peak: Cell<bool>,
     /// One thread per kind of background log task, started when its first task is due.
-    log_threads: RefCell<SortedMap<LogTaskKind, LogThread>>,
+    log_threads: RefCell<BTreeMap<LogTaskKind, LogThread>>,
     port: Arc<ShardPort>,
 }
 

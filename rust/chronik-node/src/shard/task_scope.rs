@@ -6,13 +6,13 @@
 //! drops all of its tasks, which closes its sockets.
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::future::Future;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
-use chronik_sorted::SortedMap;
 use tokio::sync::Notify;
 use tokio::task::AbortHandle;
 
@@ -26,7 +26,7 @@ pub(crate) struct TaskScope {
     /// Incremented by every freeze, so that a task registers its waker only once per freeze.
     freeze_count: Cell<u64>,
     frozen_wakers: RefCell<Vec<Waker>>,
-    tasks: RefCell<SortedMap<u64, AbortHandle>>,
+    tasks: RefCell<BTreeMap<u64, AbortHandle>>,
     next_task_id: Cell<u64>,
     task_ended: Notify,
 }
@@ -38,7 +38,7 @@ impl TaskScope {
             frozen: Cell::new(false),
             freeze_count: Cell::new(0),
             frozen_wakers: RefCell::new(Vec::new()),
-            tasks: RefCell::new(SortedMap::new()),
+            tasks: RefCell::new(BTreeMap::new()),
             next_task_id: Cell::new(0),
             task_ended: Notify::new(),
         })

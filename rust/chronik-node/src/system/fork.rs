@@ -9,24 +9,23 @@
 //! a contended `parking_lot` mutex can hand it to a waiting thread, and the parent's threads do not exist in
 //! the child.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use chronik_sorted::SortedMap;
-
 use crate::telemetry::logs::{self, FeedGuard};
 
 static CLAIMS: Mutex<Claims> =
-    Mutex::new(Claims { addresses: SortedMap::new(), directories: SortedMap::new() });
+    Mutex::new(Claims { addresses: BTreeMap::new(), directories: BTreeMap::new() });
 
 /// The claimed addresses and directories. Each has a reference count, because a restarting node binds its
 /// port again and the claims can overlap.
 #[derive(Debug, Default)]
 pub struct Claims {
-    addresses: SortedMap<SocketAddr, usize>,
-    directories: SortedMap<PathBuf, usize>,
+    addresses: BTreeMap<SocketAddr, usize>,
+    directories: BTreeMap<PathBuf, usize>,
 }
 
 impl Claims {
@@ -96,7 +95,7 @@ impl Drop for DirectoryClaim {
     }
 }
 
-fn release_claim<K: Ord>(counts: &mut SortedMap<K, usize>, key: &K) {
+fn release_claim<K: Ord>(counts: &mut BTreeMap<K, usize>, key: &K) {
     if let Some(count) = counts.get_mut(key) {
         *count -= 1;
         if *count == 0 {

@@ -1,11 +1,11 @@
 //! The counters of the I/O layer, and the merging of all crates' counters into one map.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use chronik_broker::{BrokerCounters, Histogram};
 use chronik_replica::ReplicaCounters;
-use chronik_sorted::SortedMap;
 
 /// An atomic counter or gauge.
 #[derive(Debug, Default)]
@@ -36,7 +36,7 @@ macro_rules! io_counters {
         }
 
         impl IoCounters {
-            fn snapshot(&self, into: &mut SortedMap<String, u64>) {
+            fn snapshot(&self, into: &mut BTreeMap<String, u64>) {
                 $(into.insert(stringify!($name).to_owned(), self.$name.get());)*
             }
         }
@@ -89,7 +89,7 @@ pub(crate) struct NodeCounters {
 
 impl NodeCounters {
     /// Returns the current value of every counter by name.
-    pub(crate) fn snapshot(&self) -> SortedMap<String, u64> {
+    pub(crate) fn snapshot(&self) -> BTreeMap<String, u64> {
         let mut all = self.replica.to_map();
         self.broker.snapshot(&mut all);
         self.io.snapshot(&mut all);

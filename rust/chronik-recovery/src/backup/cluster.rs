@@ -3,6 +3,7 @@
 //! The file looks like the backup of a node that has a replica of every partition. Its metadata assigns all partitions
 //! to that node, under a generation that no log knows, and has no brokers.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use chronik_broker::stored::{directory_of_partition, metadata_state_machine};
@@ -10,7 +11,6 @@ use chronik_log::{Disk, FrozenLog, HardState, Index, LogError, MemDisk, Partitio
 use chronik_metadata::MetaImage;
 use chronik_mutants::{Mutant, is_injected};
 use chronik_replica::OfflineReplica;
-use chronik_sorted::SortedMap;
 use chronik_wire::level::Level;
 use chronik_wire::types::{DirectoryId, NodeId, Offset, PartitionKey};
 
@@ -24,7 +24,7 @@ use crate::limits::{BACKUP_ATTEMPTS_MAX, LISTED_PARTITIONS_MAX};
 use crate::logs::{log_config, size_of_files};
 use crate::progress::Progress;
 
-type Logs = SortedMap<PartitionKey, Arc<FrozenLog>>;
+type Logs = BTreeMap<PartitionKey, Arc<FrozenLog>>;
 
 impl Backup {
     /// Takes a cut of the cluster that has the nodes `contacts`, and verifies it. The backup leaves out the partitions
@@ -83,7 +83,7 @@ fn verify(sessions: &mut Sessions, cut: &mut Cut, progress: &Progress) -> Result
             Err(cause) => {
                 sessions.mark_corrupt(key, node, cause);
                 let replicas = image.assignment(key).map_or(&[][..], |assignment| &assignment.replicas);
-                let causes = sessions.describe_failures(key, replicas, &SortedMap::new());
+                let causes = sessions.describe_failures(key, replicas, &BTreeMap::new());
                 if replicas.iter().any(|other| !sessions.is_corrupt(key, *other)) {
                     // Continue, so that one more cut avoids all corrupt replicas of this one.
                     replaceable = Some(format!("{name} is corrupt ({causes})"));
@@ -129,7 +129,7 @@ fn assemble(
     let cluster_id = image.cluster_id.clone().ok_or(RecoveryError::NoCluster)?;
     let generation =
         |key| image.assignment(key).map_or(0, |assignment| assignment.last_generation.saturating_add(1));
-    let (mut logs, mut missing, mut corruption) = (SortedMap::new(), Vec::new(), None);
+    let (mut logs, mut missing, mut corruption) = (BTreeMap::new(), Vec::new(), None);
     for (key, assignment) in image.topics().flat_map(|topic| topic.keyed_partitions()) {
         if let Some(Err(causes)) = cut.sources.get(&key) {
             let name = name_of(image, key);

@@ -42,6 +42,7 @@
 //! A partition that was created after step 5 had no records in step 5, so it is backed up empty. A topic that was
 //! deleted before step 7 is left out. The creation of an internal topic makes the cut invalid.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use chronik_broker::backup::{BackupRequest, METADATA_IMAGE_FILE, ReplicaPosition};
@@ -49,7 +50,6 @@ use chronik_broker::stored::{InternalTopic, offline_coordinator};
 use chronik_coordinator::transactions::{TransactionStatus, TransactionsState};
 use chronik_log::{Index, LogError, PartitionLog};
 use chronik_metadata::{Controller, MetaImage};
-use chronik_sorted::SortedMap;
 use chronik_wire::types::{NodeId, Offset, PartitionKey};
 
 use super::nodes::{Sessions, Sources};
@@ -62,7 +62,7 @@ pub(super) struct Cut {
     /// A partition of the metadata that is not listed was empty. One with an error is unavailable.
     pub(super) sources: Sources,
     /// The end offsets of the transaction coordinators in step 3. The caller must check [`has_commit_since`].
-    pub(super) coordinator_ends: SortedMap<PartitionKey, Offset>,
+    pub(super) coordinator_ends: BTreeMap<PartitionKey, Offset>,
 }
 
 /// The metadata of a node that has passed the gate of the metadata partition.
@@ -112,7 +112,7 @@ fn pin_in_order(
         let is_due = |key, kind| kinds.contains(&kind) && survey.get(&key).is_none_or(Result::is_ok);
         sessions.pass_gates(&replicas_of(image, is_due), image.offset, pin, PAUSED_ROUNDS_MAX)
     };
-    let mut coordinator_ends = SortedMap::new();
+    let mut coordinator_ends = BTreeMap::new();
     for (key, source) in pass(sessions, &first.image, &[Some(TransactionState)], false) {
         let source = source.map_err(|causes| became_unavailable(&first.image, key, &causes))?;
         coordinator_ends.insert(key, source.position.high_watermark);
@@ -189,7 +189,7 @@ fn read_metadata(
     known: Option<&Metadata>,
     rounds: usize,
 ) -> Result<Metadata, String> {
-    let replicas = SortedMap::from([(PartitionKey::META, nodes.to_vec())]);
+    let replicas = BTreeMap::from([(PartitionKey::META, nodes.to_vec())]);
     let source = sessions.pass_gates(&replicas, Offset::ZERO, true, rounds).into_values().next();
     let failed = |cause: String| format!("cannot read the current metadata ({cause})");
     let source = source.unwrap_or_else(|| Err(String::new())).map_err(failed)?;
@@ -210,8 +210,8 @@ fn read_metadata(
 fn replicas_of(
     image: &MetaImage,
     select: impl Fn(PartitionKey, Option<InternalTopic>) -> bool,
-) -> SortedMap<PartitionKey, Vec<NodeId>> {
-    let mut replicas = SortedMap::new();
+) -> BTreeMap<PartitionKey, Vec<NodeId>> {
+    let mut replicas = BTreeMap::new();
     for topic in image.topics() {
         let kind = InternalTopic::of(topic);
         let selected = topic.keyed_partitions().filter(|(key, _)| select(*key, kind));

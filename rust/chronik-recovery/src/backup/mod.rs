@@ -8,12 +8,12 @@ mod cut;
 mod nodes;
 mod stopped;
 
+use std::collections::BTreeMap;
 use std::io::Write;
 use std::sync::Arc;
 
 use chronik_broker::backup::BackupRequest;
 use chronik_log::FrozenLog;
-use chronik_sorted::SortedMap;
 use chronik_wire::types::NodeId;
 
 pub use self::nodes::{BackupNodes, PinnedReader};
@@ -28,7 +28,7 @@ pub struct Backup {
     /// Describes the first corruption because of which the backup lacks records.
     pub corruption: Option<String>,
     /// The logs, by their directory in the backup.
-    logs: SortedMap<String, Arc<FrozenLog>>,
+    logs: BTreeMap<String, Arc<FrozenLog>>,
     /// The nodes that are notified of the result.
     participants: Vec<NodeId>,
 }

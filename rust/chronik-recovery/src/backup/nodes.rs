@@ -1,5 +1,6 @@
 //! Sends requests to the backup sessions of a cluster's nodes, and chooses the replica that serves each partition.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::{fmt, io};
 
@@ -7,7 +8,6 @@ use bytes::Bytes;
 use chronik_broker::backup::{BackupRequest, BackupResponse, ReplicaPosition};
 use chronik_broker::limits::{BACKUP_PARTITIONS_MAX, BACKUP_READ_BYTES_MAX};
 use chronik_log::{DiskError, DiskFile, STATE_FILE};
-use chronik_sorted::SortedMap;
 use chronik_wire::types::{NodeId, Offset, PartitionKey};
 
 const UNEXPECTED_RESPONSE: &str = "the node sent an unexpected response";
@@ -33,7 +33,7 @@ pub(super) struct Source {
 }
 
 /// For each partition, its source, or a description of why each replica failed.
-pub(super) type Sources = SortedMap<PartitionKey, Result<Source, String>>;
+pub(super) type Sources = BTreeMap<PartitionKey, Result<Source, String>>;
 
 /// The files of a log, by name.
 pub(super) type Files = Vec<(String, Arc<dyn DiskFile>)>;
@@ -43,16 +43,16 @@ pub(super) struct Sessions<'a> {
     nodes: &'a mut dyn BackupNodes,
     /// The nodes that have failed in this attempt, with the cause. They get no further requests, so that each costs
     /// only one timeout.
-    down: SortedMap<NodeId, String>,
+    down: BTreeMap<NodeId, String>,
     /// The replicas that failed their verification, with the cause.
-    corrupt: SortedMap<(PartitionKey, NodeId), String>,
+    corrupt: BTreeMap<(PartitionKey, NodeId), String>,
     /// The node that served each partition last. It is tried first, so that a lagging one delays only the first pass.
-    preferred: SortedMap<PartitionKey, NodeId>,
+    preferred: BTreeMap<PartitionKey, NodeId>,
 }
 
 impl<'a> Sessions<'a> {
     pub(super) fn new(nodes: &'a mut dyn BackupNodes) -> Sessions<'a> {
-        Sessions { nodes, down: SortedMap::new(), corrupt: SortedMap::new(), preferred: SortedMap::new() }
+        Sessions { nodes, down: BTreeMap::new(), corrupt: BTreeMap::new(), preferred: BTreeMap::new() }
     }
 
     /// Gives the nodes that have failed another chance.
@@ -89,14 +89,14 @@ impl<'a> Sessions<'a> {
     /// partitions that have no source yet.
     pub(super) fn pass_gates(
         &mut self,
-        replicas: &SortedMap<PartitionKey, Vec<NodeId>>,
+        replicas: &BTreeMap<PartitionKey, Vec<NodeId>>,
         metadata_offset: Offset,
         pin: bool,
         rounds: usize,
     ) -> Sources {
-        let (mut found, mut failures) = (SortedMap::new(), SortedMap::new());
+        let (mut found, mut failures) = (BTreeMap::new(), BTreeMap::new());
         for round in 0..rounds {
-            let mut queues: SortedMap<NodeId, Vec<PartitionKey>> = SortedMap::new();
+            let mut queues: BTreeMap<NodeId, Vec<PartitionKey>> = BTreeMap::new();
             for (key, nodes) in replicas.iter().filter(|(key, _)| !found.contains_key(*key)) {
                 if let Some(node) = self.choose(*key, nodes, round) {
                     queues.entry(node).or_default().push(*key);
@@ -121,7 +121,7 @@ impl<'a> Sessions<'a> {
         &self,
         key: PartitionKey,
         nodes: &[NodeId],
-        failures: &SortedMap<(PartitionKey, NodeId), String>,
+        failures: &BTreeMap<(PartitionKey, NodeId), String>,
     ) -> String {
         let describe = |node: &NodeId| {
             let replica = (key, *node);
@@ -154,7 +154,7 @@ impl<'a> Sessions<'a> {
 
     fn send_gate_requests(
         &mut self,
-        queues: &SortedMap<NodeId, Vec<PartitionKey>>,
+        queues: &BTreeMap<NodeId, Vec<PartitionKey>>,
         metadata_offset: Offset,
         pin: bool,
     ) -> Vec<(NodeId, PartitionKey, Result<ReplicaPosition, String>)> {
@@ -184,10 +184,10 @@ impl<'a> Sessions<'a> {
     fn call(
         &mut self,
         mut requests: Vec<(NodeId, BackupRequest)>,
-    ) -> SortedMap<NodeId, Result<BackupResponse, String>> {
+    ) -> BTreeMap<NodeId, Result<BackupResponse, String>> {
         requests.retain(|(node, _)| !self.is_down(*node));
         let nodes: Vec<NodeId> = requests.iter().map(|(node, _)| *node).collect();
-        let mut responses = SortedMap::new();
+        let mut responses = BTreeMap::new();
         for (node, response) in nodes.into_iter().zip(self.nodes.call(requests)) {
             self.down.extend(response.as_ref().err().map(|cause| (node, cause.clone())));
             let flattened = match response {
@@ -296,7 +296,7 @@ mod tests {
     fn replica_that_is_down_behind_or_corrupt_is_never_the_source() {
         let mut nodes = FakeNodes::default();
         let mut sessions = Sessions::new(&mut nodes);
-        let replicas = SortedMap::from([(key(0), [1, 2, 3].map(NodeId).to_vec())]);
+        let replicas = BTreeMap::from([(key(0), [1, 2, 3].map(NodeId).to_vec())]);
         let pass = |sessions: &mut Sessions, rounds| {
             sessions
                 .pass_gates(&replicas, Offset(0), true, rounds)

@@ -1,11 +1,11 @@
 //! Backs up the data directory of a stopped node. Its files do not change, so the backup needs no cut.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use chronik_log::journal::ReplayedDisk;
 use chronik_log::{Disk, LogError, read_levels, read_owner, recovery_marker};
 use chronik_replica::MemberId;
-use chronik_sorted::SortedMap;
 
 use super::Backup;
 use crate::archive::BackupHeader;
@@ -30,7 +30,7 @@ impl Backup {
         }
         let node = read_owner(disk)?.ok_or(RecoveryError::NoCluster)?;
         let (mut inventory, metadata) = Inventory::capture_metadata(disk, node, progress)?;
-        let mut logs = SortedMap::from([(metadata_directory(), metadata)]);
+        let mut logs = BTreeMap::from([(metadata_directory(), metadata)]);
         for partition in &mut inventory.partitions {
             logs.extend(partition.capture(disk, progress)?.map(|frozen| (partition.directory(), frozen)));
         }

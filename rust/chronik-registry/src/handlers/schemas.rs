@@ -1,10 +1,10 @@
 //! Reads schemas by id and by guid. Soft-deleted schemas are found, because records still name them.
 
+use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::sync::Arc;
 
 use chronik_coordinator::registry::{Guid, RegistryError, RegistryState, Version, code, names};
-use chronik_sorted::SortedSet;
 use serde_json::json;
 
 use crate::response::Response;
@@ -26,7 +26,7 @@ impl Session<'_> {
             SchemaPart::Text => self.render_text(&version),
             SchemaPart::Subjects => {
                 let uses = self.listed_uses(&version);
-                let subjects: SortedSet<&str> = uses.iter().map(|used| &*used.subject).collect();
+                let subjects: BTreeSet<&str> = uses.iter().map(|used| &*used.subject).collect();
                 Ok(Response::json(&self.parameters.page(subjects)?))
             }
             SchemaPart::Versions => {
@@ -44,7 +44,7 @@ impl Session<'_> {
     }
 
     pub(super) fn list_ids_of_guid(&self, guid: Guid) -> Result<Response, RegistryError> {
-        let ids: SortedSet<(String, i32)> = self.view.with(|state| {
+        let ids: BTreeSet<(String, i32)> = self.view.with(|state| {
             self.first_readable(state, state.versions_with_guid(guid), guid)?;
             let uses =
                 state.versions_with_guid(guid).filter(|used| self.access.may_read_version(state, used));

@@ -1,8 +1,9 @@
 //! Reads and changes configuration, modes and contexts.
 
+use std::collections::BTreeSet;
+
 use chronik_broker::security::Operation;
 use chronik_coordinator::registry::{Command, Config, Mode, Outcome, RegistryError, names};
-use chronik_sorted::SortedSet;
 use serde_json::json;
 
 use crate::response::Response;
@@ -69,7 +70,7 @@ impl Session<'_> {
     /// A client that may not describe the cluster sees only the contexts in which it may read a subject.
     pub(super) fn list_contexts(&self) -> Result<Response, RegistryError> {
         let contexts = self.view.with(|state| {
-            let visible: SortedSet<&str> = if self.access.may_read(names::GLOBAL_SCOPE) {
+            let visible: BTreeSet<&str> = if self.access.may_read(names::GLOBAL_SCOPE) {
                 state.contexts().collect()
             } else {
                 let readable = state.subjects().filter(|(subject, _)| self.access.may_read(subject));

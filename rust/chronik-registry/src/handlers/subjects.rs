@@ -1,12 +1,12 @@
 //! Lists, reads and deletes subjects and their versions.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use chronik_broker::security::Operation;
 use chronik_coordinator::registry::{
     Command, Outcome, RegistryError, RegistryState, Subject, Version, code, names,
 };
-use chronik_sorted::{SortedMap, SortedSet};
 
 use crate::response::Response;
 use crate::session::{Session, unexpected_outcome};
@@ -46,8 +46,8 @@ impl Session<'_> {
     }
 
     /// With `aliases=true`, returns the aliases that the client may read, by their target. No other route lists them.
-    fn requested_aliases(&self) -> SortedMap<String, Vec<String>> {
-        let mut by_target: SortedMap<_, Vec<_>> = SortedMap::new();
+    fn requested_aliases(&self) -> BTreeMap<String, Vec<String>> {
+        let mut by_target: BTreeMap<_, Vec<_>> = BTreeMap::new();
         if self.parameters.flag("aliases") {
             self.view.with(|state| {
                 for alias in state.aliases().filter(|alias| self.access.may_read(alias)) {
@@ -89,7 +89,7 @@ impl Session<'_> {
         number: Option<i32>,
     ) -> Result<Response, RegistryError> {
         self.access.authorize(Operation::Describe, subject)?;
-        let ids: SortedSet<i32> = self.view.with(|state| {
+        let ids: BTreeSet<i32> = self.view.with(|state| {
             let version = state.find_version(subject, number, number.is_some() || self.lists(true))?;
             let referrers = state.referrers(version).filter(|other| self.lists(other.is_deleted));
             Ok(referrers.filter(|other| self.access.may_read(&other.subject)).map(|other| other.id).collect())

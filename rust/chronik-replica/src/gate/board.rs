@@ -3,12 +3,12 @@
 //! One lock guards the statuses and the watches together. A reader that sees a new status therefore also sees
 //! the mark that this status has left on its [`Watch`].
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use chronik_mutants::{Mutant, is_injected};
-use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::types::{NodeId, PartitionKey};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -34,7 +34,7 @@ struct BoardState {
     /// The hosts with reads that wait for a response; at most one entry per shard.
     waiting_hosts: Vec<Arc<UpdateSignal>>,
     /// The time of the last heartbeat or status response from each peer that is up.
-    last_contact_ms: SortedMap<NodeId, u64>,
+    last_contact_ms: BTreeMap<NodeId, u64>,
     /// The time without such contact after which a peer is silent.
     silence_ms: u64,
     round_trips: RoundTrips,
@@ -77,7 +77,7 @@ impl StatusBoard {
             statuses: NodeStatuses::new(incarnation),
             parked: ParkedWaiters::default(),
             waiting_hosts: Vec::new(),
-            last_contact_ms: SortedMap::new(),
+            last_contact_ms: BTreeMap::new(),
             silence_ms: limits::PEER_SILENCE_MS.max(peer_timeout_ms * 2 / 5),
             round_trips: RoundTrips::default(),
         };
@@ -240,13 +240,13 @@ impl BoardState {
 pub struct Watch {
     board: Arc<StatusBoard>,
     waiter: Arc<Waiter>,
-    keys: SortedSet<PartitionKey>,
+    keys: BTreeSet<PartitionKey>,
 }
 
 impl Watch {
     /// Creates a watch without partitions.
     pub fn new(board: &Arc<StatusBoard>) -> Watch {
-        Watch { board: Arc::clone(board), waiter: Arc::default(), keys: SortedSet::new() }
+        Watch { board: Arc::clone(board), waiter: Arc::default(), keys: BTreeSet::new() }
     }
 
     /// Reports the changes of a partition from now on.

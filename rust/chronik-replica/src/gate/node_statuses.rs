@@ -3,9 +3,10 @@
 //!
 //! This is a pure data structure, which the model checker runs as it is.
 
+use std::collections::BTreeMap;
+
 use chronik_log::Term;
 use chronik_mutants::{Mutant, is_injected};
-use chronik_sorted::SortedMap;
 use chronik_wire::types::{NodeId, PartitionKey};
 use smallvec::SmallVec;
 
@@ -63,7 +64,7 @@ pub struct NodeStatuses {
     incarnation: u64,
     ticket: Ticket,
     own: OwnStatuses,
-    peers: SortedMap<NodeId, PeerStatuses>,
+    peers: BTreeMap<NodeId, PeerStatuses>,
 }
 
 impl NodeStatuses {
@@ -73,7 +74,7 @@ impl NodeStatuses {
             incarnation,
             ticket: Ticket(1),
             own: OwnStatuses::new(incarnation),
-            peers: SortedMap::new(),
+            peers: BTreeMap::new(),
         }
     }
 

@@ -1,8 +1,9 @@
 //! The statuses of this node's replicas, indexed by the version at which they changed, so that a response costs
 //! only what has changed. Nothing is stored per requester.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use chronik_mutants::{Mutant, is_injected};
-use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::types::{NodeId, PartitionKey};
 use smallvec::SmallVec;
 
@@ -23,8 +24,8 @@ struct Entry {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct OwnStatuses {
     /// Boxed, because partitions are created in key order, which leaves the tree's nodes half empty.
-    entries: SortedMap<PartitionKey, Box<Entry>>,
-    by_version: SortedMap<u64, SortedSet<PartitionKey>>,
+    entries: BTreeMap<PartitionKey, Box<Entry>>,
+    by_version: BTreeMap<u64, BTreeSet<PartitionKey>>,
     /// The version in the latest response. Changes get the next number, so a replica that changes many times
     /// between two responses is indexed once.
     sent: StatusVersion,
@@ -36,8 +37,8 @@ pub(super) struct OwnStatuses {
 impl OwnStatuses {
     pub(super) fn new(incarnation: u64) -> OwnStatuses {
         OwnStatuses {
-            entries: SortedMap::new(),
-            by_version: SortedMap::new(),
+            entries: BTreeMap::new(),
+            by_version: BTreeMap::new(),
             sent: StatusVersion { incarnation, number: 0 },
             oldest_known: 0,
             withdrawn_count: 0,

@@ -1,9 +1,8 @@
 //! This node's copy of one peer's statuses, and the requests that refresh it.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 use chronik_mutants::{Mutant, is_injected};
-use chronik_sorted::SortedMap;
 use chronik_wire::types::PartitionKey;
 
 use super::status::{ReplicaStatus, StatusResponse, StatusVersion, Ticket};
@@ -12,7 +11,7 @@ use crate::limits;
 /// The statuses of one peer's replicas, as they were at one instant.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct PeerStatuses {
-    statuses: SortedMap<PartitionKey, ReplicaStatus>,
+    statuses: BTreeMap<PartitionKey, ReplicaStatus>,
     version: StatusVersion,
     /// The ticket of the newest request that the peer has responded to. The copy is from a later instant.
     answered: Ticket,
@@ -87,7 +86,7 @@ impl PeerStatuses {
             return Some(Vec::new());
         }
         self.version = version;
-        let mut unlisted = if since == 0 { std::mem::take(&mut self.statuses) } else { SortedMap::new() };
+        let mut unlisted = if since == 0 { std::mem::take(&mut self.statuses) } else { BTreeMap::new() };
         let mut changed = Vec::new();
         for (key, status) in changes {
             let previous = match &status {

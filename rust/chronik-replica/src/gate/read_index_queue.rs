@@ -8,10 +8,9 @@
 //! The queue never drops a request silently. Every request is eventually returned to the caller, which
 //! responds to it or rejects it.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 use chronik_mutants::{Mutant, is_injected};
-use chronik_sorted::SortedMap;
 use chronik_wire::types::NodeId;
 
 use crate::limits;
@@ -46,7 +45,7 @@ struct QueuedRequest {
 #[derive(Debug, Default)]
 pub(crate) struct ReadIndexQueue {
     waiting: VecDeque<QueuedRequest>,
-    contexts: SortedMap<u64, Vec<QueuedRequest>>,
+    contexts: BTreeMap<u64, Vec<QueuedRequest>>,
     request_count: usize,
 }
 

@@ -2,7 +2,8 @@
 //!
 //! As in TCP, one request per peer is timed at a time. The result only affects timeouts, never what a read returns.
 
-use chronik_sorted::SortedMap;
+use std::collections::BTreeMap;
+
 use chronik_wire::types::NodeId;
 
 use super::status::Ticket;
@@ -10,7 +11,7 @@ use super::status::Ticket;
 /// The round-trip times of the status requests to the peers that are up.
 #[derive(Default)]
 pub(super) struct RoundTrips {
-    peers: SortedMap<NodeId, RoundTrip>,
+    peers: BTreeMap<NodeId, RoundTrip>,
 }
 
 #[derive(Default)]

@@ -10,8 +10,9 @@
 //! This module does not access Raft, send messages or read a clock. It is generic over the handle that
 //! identifies a request, so that tests can use integers.
 
+use std::collections::BTreeMap;
+
 use chronik_mutants::{Mutant, is_injected};
-use chronik_sorted::SortedMap;
 use chronik_wire::types::NodeId;
 
 use super::{GateDeadline, GateErrorKind, GatePass, LogPosition, ReadIndex, Ticket};
@@ -64,7 +65,7 @@ struct Round<W> {
 /// The read gate of one replica.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ReadGate<W> {
-    awaiting_statuses: SortedMap<Ticket, StatusWait<W>>,
+    awaiting_statuses: BTreeMap<Ticket, StatusWait<W>>,
     next_round: Vec<GateWaiter<W>>,
     /// The rounds without a response, oldest first. All but the last have timed out.
     rounds: Vec<Round<W>>,
@@ -73,9 +74,9 @@ pub struct ReadGate<W> {
     round_expires_ms: Option<u64>,
     /// Requests that have their read index and wait for its committed part. It stays valid when the leader or
     /// term changes.
-    awaiting_apply: SortedMap<ReadIndex, Vec<GateWaiter<W>>>,
+    awaiting_apply: BTreeMap<ReadIndex, Vec<GateWaiter<W>>>,
     /// Requests that wait for the outcome of an acknowledged entry.
-    awaiting_outcome: SortedMap<LogPosition, Vec<GateWaiter<W>>>,
+    awaiting_outcome: BTreeMap<LogPosition, Vec<GateWaiter<W>>>,
     /// After a rejection, no round starts before this time unless the leader changes.
     backoff_until_ms: Option<u64>,
     round_timeout_ms: u64,
@@ -86,12 +87,12 @@ impl<W> ReadGate<W> {
     /// rejection.
     pub fn new(round_timeout_ms: u64) -> Self {
         ReadGate {
-            awaiting_statuses: SortedMap::new(),
+            awaiting_statuses: BTreeMap::new(),
             next_round: Vec::new(),
             rounds: Vec::new(),
             round_expires_ms: None,
-            awaiting_apply: SortedMap::new(),
-            awaiting_outcome: SortedMap::new(),
+            awaiting_apply: BTreeMap::new(),
+            awaiting_outcome: BTreeMap::new(),
             backoff_until_ms: None,
             round_timeout_ms,
         }

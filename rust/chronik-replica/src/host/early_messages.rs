@@ -4,7 +4,8 @@
 //! messages of the first election would be lost, and the group would have to wait for an election timeout.
 //! Dropping a message is safe, because Raft retries.
 
-use chronik_sorted::SortedMap;
+use std::collections::BTreeMap;
+
 use chronik_wire::types::{NodeId, PartitionKey};
 
 use crate::counters::ReplicaCounters;
@@ -24,7 +25,7 @@ struct EarlyMessage {
 /// The buffered messages of each group, in order of arrival.
 #[derive(Debug, Default)]
 pub(super) struct EarlyMessages {
-    kept: SortedMap<PartitionKey, Vec<EarlyMessage>>,
+    kept: BTreeMap<PartitionKey, Vec<EarlyMessage>>,
     count: usize,
     bytes: usize,
 }

@@ -1,9 +1,8 @@
 //! Buffers the messages from each peer after a restart, until that peer has checked that this node's disk was
 //! not rolled back (see `rollback`).
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
-use chronik_sorted::SortedSet;
 use chronik_wire::types::{NodeId, PartitionKey};
 
 use crate::limits;
@@ -12,7 +11,7 @@ use crate::message::ReplicaMessage;
 /// The messages from peers that have not checked this node's disk for a rollback yet.
 #[derive(Debug, Default)]
 pub(super) struct HeldMessages {
-    released: SortedSet<NodeId>,
+    released: BTreeSet<NodeId>,
     messages: VecDeque<(NodeId, PartitionKey, ReplicaMessage)>,
     bytes: usize,
 }

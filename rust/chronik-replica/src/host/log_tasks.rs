@@ -7,12 +7,12 @@
 //! A host whose tasks are never run still serves requests correctly. However, its logs open more slowly, and
 //! it never frees disk space unless it uses [`SyncMode::Inline`](crate::SyncMode::Inline).
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use chronik_log::compaction::{CompactionDone, CompactionJob, CompactionProgress};
 use chronik_log::{DiskError, LogError, SegmentJob, SegmentJobReport, SnapshotJob, SnapshotJobReport};
-use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::types::PartitionKey;
 
 use super::replicas::{Replicas, panic_text};
@@ -126,7 +126,7 @@ impl LogJob {
 #[derive(Debug, Default)]
 pub(super) struct LogTaskScheduler {
     /// The partition and id of the running task of each kind.
-    in_progress: SortedMap<LogTaskKind, (PartitionKey, u64)>,
+    in_progress: BTreeMap<LogTaskKind, (PartitionKey, u64)>,
     last_task_id: u64,
     /// The partition that was last checked for missing index files. Partitions are served round-robin, so
     /// that a log that grows constantly cannot starve the others.
@@ -273,7 +273,7 @@ impl LogTaskScheduler {
 
 /// Removes and returns the first key after `last`, wrapping around to the smallest key.
 fn take_next_round_robin(
-    keys: &mut SortedSet<PartitionKey>,
+    keys: &mut BTreeSet<PartitionKey>,
     last: Option<PartitionKey>,
 ) -> Option<PartitionKey> {
     let after_last = last.and_then(|last| keys.range((Bound::Excluded(last), Bound::Unbounded)).next());

@@ -25,11 +25,11 @@ mod unclean_elections;
 mod unopened;
 
 use std::any::Any;
+use std::collections::{BTreeMap, BTreeSet};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use chronik_log::{Disk, DiskError, LogConfig};
-use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::types::{NodeId, PartitionKey};
 
 use crate::cluster::Announcements;
@@ -76,9 +76,9 @@ pub struct Host {
     log_tasks: log_tasks::LogTaskScheduler,
     tails: tails::TailBudget,
     /// The hibernating replicas that have yet to check whether they must wake (see `reviews`).
-    pending_reviews: SortedSet<PartitionKey>,
+    pending_reviews: BTreeSet<PartitionKey>,
     /// The status requests that the next turn responds to.
-    status_requests: SortedMap<NodeId, StatusRequest>,
+    status_requests: BTreeMap<NodeId, StatusRequest>,
     /// The disk space state that the replicas were last notified of.
     published_space: DiskSpace,
     is_stopping: bool,
@@ -101,8 +101,8 @@ impl Host {
             sync: sync::SyncState::default(),
             log_tasks: log_tasks::LogTaskScheduler::default(),
             tails: tails::TailBudget::default(),
-            pending_reviews: SortedSet::new(),
-            status_requests: SortedMap::new(),
+            pending_reviews: BTreeSet::new(),
+            status_requests: BTreeMap::new(),
             published_space: DiskSpace::default(),
             is_stopping: false,
         }
@@ -233,7 +233,7 @@ impl Host {
     /// # Errors
     /// The disk cannot be read.
     pub fn unused_directories(&self) -> Result<Vec<String>, DiskError> {
-        let used: SortedSet<&str> = self.replicas.dirs().chain(self.unopened.dirs()).collect();
+        let used: BTreeSet<&str> = self.replicas.dirs().chain(self.unopened.dirs()).collect();
         let mut directories = self.list_disk_directories()?;
         directories.retain(|dir| !used.contains(dir.as_str()));
         Ok(directories)

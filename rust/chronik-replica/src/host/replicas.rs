@@ -1,9 +1,9 @@
 //! Holds the replicas of a host and the state that they share, and isolates their panics: a replica that
 //! panics is stopped, and the others continue.
 
+use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use chronik_sorted::SortedMap;
 use chronik_wire::types::PartitionKey;
 
 use crate::replica::Replica;
@@ -11,13 +11,13 @@ use crate::shared::Shared;
 
 /// The open replicas of a host, by partition, and their shared state.
 pub(super) struct Replicas {
-    by_key: SortedMap<PartitionKey, Box<Replica>>,
+    by_key: BTreeMap<PartitionKey, Box<Replica>>,
     pub(super) shared: Shared,
 }
 
 impl Replicas {
     pub(super) fn new(shared: Shared) -> Replicas {
-        Replicas { by_key: SortedMap::new(), shared }
+        Replicas { by_key: BTreeMap::new(), shared }
     }
 
     pub(super) fn contains(&self, key: PartitionKey) -> bool {

@@ -4,10 +4,10 @@
 //! sends the votes and acknowledgements that depend on a write only after the report of the covering job has
 //! arrived.
 
+use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use chronik_log::{DiskError, LogError, SyncBatch, SyncDone};
-use chronik_sorted::SortedSet;
 use chronik_wire::types::PartitionKey;
 
 use super::replicas::{Replicas, panic_text};
@@ -133,7 +133,7 @@ pub(super) struct SyncState {
     last_job_id: u64,
     /// The replicas that were removed since the job started. Their results must not be applied to a new
     /// replica of the same partition.
-    removed: SortedSet<PartitionKey>,
+    removed: BTreeSet<PartitionKey>,
 }
 
 impl SyncState {
@@ -203,14 +203,14 @@ impl SyncState {
 /// Takes the logs for the next job: all that are in use (see `Replica::is_in_use`), and a limited number of
 /// the others. Thousands of groups without clients may hold elections at once, and a produce that shared a
 /// job with all their votes would wait for seconds.
-fn take_unsynced(replicas: &mut Replicas) -> SortedSet<PartitionKey> {
+fn take_unsynced(replicas: &mut Replicas) -> BTreeSet<PartitionKey> {
     let mut keys = std::mem::take(&mut replicas.shared.queues.unsynced);
     if keys.len() > limits::IDLE_LOGS_PER_SYNC_MAX {
         let idle = keys
             .iter()
             .copied()
             .filter(|key| !replicas.get(*key).is_some_and(|replica| replica.is_in_use(&replicas.shared.env)));
-        let postponed: SortedSet<PartitionKey> = idle.skip(limits::IDLE_LOGS_PER_SYNC_MAX).collect();
+        let postponed: BTreeSet<PartitionKey> = idle.skip(limits::IDLE_LOGS_PER_SYNC_MAX).collect();
         keys.retain(|key| !postponed.contains(key));
         replicas.shared.queues.unsynced = postponed;
     }

@@ -2,8 +2,9 @@
 //! memory. Each log also limits its own tail, but that is not enough for thousands of logs. Independently of the budget,
 //! entries that no follower or consumer needs are released periodically.
 
+use std::collections::BTreeMap;
+
 use chronik_mutants::{Mutant, is_injected};
-use chronik_sorted::SortedMap;
 use chronik_wire::types::PartitionKey;
 
 use super::replicas::Replicas;
@@ -20,7 +21,7 @@ struct TailUsage {
 /// The tail size of every log that has cached entries, and the total.
 #[derive(Debug, Default)]
 pub(super) struct TailBudget {
-    by_key: SortedMap<PartitionKey, TailUsage>,
+    by_key: BTreeMap<PartitionKey, TailUsage>,
     bytes: usize,
     turn: u64,
     next_release_ms: u64,

@@ -4,7 +4,8 @@
 //! Reporting such a partition as not hosted would hide the failure: the client would refresh its metadata and
 //! be sent back to this node. The broker decides whether to try opening the replica again.
 
-use chronik_sorted::SortedMap;
+use std::collections::BTreeMap;
+
 use chronik_wire::types::PartitionKey;
 
 use crate::error::ReplicaError;
@@ -19,7 +20,7 @@ struct OpenFailure {
 /// The replicas that could not be opened, with their directories and errors.
 #[derive(Debug, Default)]
 pub(super) struct UnopenedReplicas {
-    failures: SortedMap<PartitionKey, OpenFailure>,
+    failures: BTreeMap<PartitionKey, OpenFailure>,
 }
 
 impl UnopenedReplicas {

@@ -4,11 +4,10 @@
 //! entries of older terms are applied by then, so the applied state and this layer together cover the whole
 //! log.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 use chronik_log::Index;
 use chronik_mutants::{Mutant, is_injected};
-use chronik_sorted::SortedMap;
 use chronik_wire::types::Offset;
 
 use super::check::check_batch;
@@ -31,7 +30,7 @@ struct PendingEntry {
 /// order. The limit on proposals in flight bounds its size.
 #[derive(Debug, Default)]
 pub(crate) struct PendingProducers {
-    by_id: SortedMap<i64, VecDeque<PendingEntry>>,
+    by_id: BTreeMap<i64, VecDeque<PendingEntry>>,
     /// The number of transactions that the entries in flight open.
     opening_count: usize,
 }

@@ -1,7 +1,8 @@
 //! The replicated layer of producer state: the table of producers that results from the applied entries.
 
+use std::collections::BTreeMap;
+
 use chronik_log::Index;
-use chronik_sorted::SortedMap;
 use chronik_wire::types::Offset;
 use smallvec::SmallVec;
 
@@ -29,12 +30,12 @@ pub(super) struct ProducerEntry {
 /// All producers of one partition, as of the applied index.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct AppliedProducers {
-    pub(super) by_id: SortedMap<i64, ProducerEntry>,
+    pub(super) by_id: BTreeMap<i64, ProducerEntry>,
     /// The producers that may be evicted, by the index of their last use. Producers with an open transaction
     /// are excluded.
-    pub(super) by_last_use: SortedMap<Index, i64>,
+    pub(super) by_last_use: BTreeMap<Index, i64>,
     /// The producers with an open transaction, by the offset of its first record.
-    pub(super) open: SortedMap<Offset, i64>,
+    pub(super) open: BTreeMap<Offset, i64>,
     /// The latest time from a `ProducerClock` entry, in milliseconds.
     pub(super) clock_ms: i64,
     /// Whether any producer has ever expired or been evicted. Until then, an unknown producer that uses

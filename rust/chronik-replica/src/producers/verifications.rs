@@ -8,7 +8,7 @@
 //!
 //! Guards are not replicated and last for one leadership. A lost guard only costs the client a retry.
 
-use chronik_sorted::SortedMap;
+use std::collections::BTreeMap;
 
 use crate::limits;
 
@@ -20,8 +20,8 @@ pub struct VerificationGuard(pub(crate) u64);
 /// The valid guards, at most one per producer.
 #[derive(Debug, Default)]
 pub(crate) struct Verifications {
-    by_producer: SortedMap<i64, VerificationGuard>,
-    by_guard: SortedMap<VerificationGuard, i64>,
+    by_producer: BTreeMap<i64, VerificationGuard>,
+    by_guard: BTreeMap<VerificationGuard, i64>,
 }
 
 impl Verifications {

@@ -1,8 +1,9 @@
 //! The duties of a leader: announcing its leadership to the cluster, and maintaining the ISR.
 
+use std::collections::BTreeMap;
+
 use chronik_log::Index;
 use chronik_mutants::{Mutant, is_injected};
-use chronik_sorted::SortedMap;
 use chronik_wire::types::{NodeId, Offset};
 use raft::eraftpb::Message;
 
@@ -56,7 +57,7 @@ pub(super) struct Followers {
     announced_isr: Option<Vec<NodeId>>,
     pub(super) last_transfer: LastTransfer,
     /// The offset up to which each member has reported a compaction.
-    pub(super) compacted_ends: SortedMap<NodeId, Offset>,
+    pub(super) compacted_ends: BTreeMap<NodeId, Offset>,
 }
 
 impl Followers {

@@ -1,10 +1,10 @@
 //! The output of a host's replicas: messages to peers, and reports that the broker collects after a turn.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
 use chronik_log::ScrubFile;
-use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::coded::coded_struct;
 use chronik_wire::coded::formats::{OrMinusOne, Short};
 use chronik_wire::types::{LeaderEpoch, NodeId, Offset, PartitionKey};
@@ -65,18 +65,18 @@ pub struct ExpiredRecords {
 pub struct RetentionReports {
     pub expired: Vec<ExpiredRecords>,
     /// The partitions that need [`Host::enforce_retention_bytes`](crate::Host::enforce_retention_bytes).
-    pub oversized: SortedSet<PartitionKey>,
+    pub oversized: BTreeSet<PartitionKey>,
 }
 
 /// Messages and reports that have not been collected yet.
 pub(crate) struct Outbox {
     messages: Vec<(NodeId, PartitionKey, ReplicaMessage)>,
-    leader_changes: SortedMap<PartitionKey, LeaderChange>,
+    leader_changes: BTreeMap<PartitionKey, LeaderChange>,
     /// The groups led here that have reached their target membership.
-    pub(crate) completed_reassignments: SortedSet<PartitionKey>,
+    pub(crate) completed_reassignments: BTreeSet<PartitionKey>,
     /// The replicas that have stopped because their data is corrupt or has diverged.
     pub(crate) corrupt_replicas: Vec<PartitionKey>,
-    pub(crate) suspect_files: SortedSet<SuspectFile>,
+    pub(crate) suspect_files: BTreeSet<SuspectFile>,
     pub(crate) retention: RetentionReports,
     pub(crate) disk_activity: DiskActivity,
     signal: Arc<TurnSignal>,
@@ -86,10 +86,10 @@ impl Outbox {
     pub(super) fn new(signal: Arc<TurnSignal>) -> Outbox {
         Outbox {
             messages: Vec::new(),
-            leader_changes: SortedMap::new(),
-            completed_reassignments: SortedSet::new(),
+            leader_changes: BTreeMap::new(),
+            completed_reassignments: BTreeSet::new(),
             corrupt_replicas: Vec::new(),
-            suspect_files: SortedSet::new(),
+            suspect_files: BTreeSet::new(),
             retention: RetentionReports::default(),
             disk_activity: DiskActivity::default(),
             signal,

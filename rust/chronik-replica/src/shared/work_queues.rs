@@ -1,9 +1,8 @@
 //! Tracks which replicas of a host are waiting for a turn, a tick, a sync or a background task.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use chronik_sorted::SortedSet;
 use chronik_wire::types::PartitionKey;
 
 use super::environment::Environment;
@@ -21,7 +20,7 @@ pub(crate) struct WorkQueues {
     /// The replicas that need ticks.
     pub(crate) awake: AwakeReplicas,
     /// The replicas at which reads may be waiting. These reads need ticks even if the replica hibernates.
-    pub(crate) reading: SortedSet<PartitionKey>,
+    pub(crate) reading: BTreeSet<PartitionKey>,
     /// Whether the next turn may have status requests or responses to send.
     pub(crate) has_status_work: bool,
     /// The times of the most recent ticks, at most one election timeout's worth. Cleared when no replica is
@@ -32,17 +31,17 @@ pub(crate) struct WorkQueues {
     /// The slots of the followers that are sent entries from disk.
     pub(crate) catch_up: CatchUp,
     /// The replicas whose logs have writes that no sync job covers yet.
-    pub(crate) unsynced: SortedSet<PartitionKey>,
+    pub(crate) unsynced: BTreeSet<PartitionKey>,
     /// The replicas that wait to store their commit index, in order. Each is listed once.
     pub(crate) commit_writes: VecDeque<PartitionKey>,
     /// The replicas that have a snapshot to store or old segment files to delete.
-    pub(crate) snapshotting: SortedSet<PartitionKey>,
+    pub(crate) snapshotting: BTreeSet<PartitionKey>,
     /// The replicas that have not executed their current compaction plan.
-    pub(crate) uncompacted: SortedSet<PartitionKey>,
+    pub(crate) uncompacted: BTreeSet<PartitionKey>,
     /// The replicas that may have closed segments to index or verify.
-    pub(crate) closed_segments: SortedSet<PartitionKey>,
+    pub(crate) closed_segments: BTreeSet<PartitionKey>,
     /// The replicas whose only remaining segment work is verification, which has the lowest priority.
-    pub(crate) unverified_segments: SortedSet<PartitionKey>,
+    pub(crate) unverified_segments: BTreeSet<PartitionKey>,
     signal: Arc<TurnSignal>,
 }
 
@@ -51,17 +50,17 @@ impl WorkQueues {
         WorkQueues {
             dirty: DirtyReplicas::new(),
             awake: AwakeReplicas::default(),
-            reading: SortedSet::new(),
+            reading: BTreeSet::new(),
             commit_writes: VecDeque::new(),
             has_status_work: false,
             recent_ticks_ms: VecDeque::new(),
             new_member_slots: NewMemberSlots::default(),
             catch_up: CatchUp::new(catch_up_bytes_max),
-            unsynced: SortedSet::new(),
-            snapshotting: SortedSet::new(),
-            uncompacted: SortedSet::new(),
-            closed_segments: SortedSet::new(),
-            unverified_segments: SortedSet::new(),
+            unsynced: BTreeSet::new(),
+            snapshotting: BTreeSet::new(),
+            uncompacted: BTreeSet::new(),
+            closed_segments: BTreeSet::new(),
+            unverified_segments: BTreeSet::new(),
             signal,
         }
     }

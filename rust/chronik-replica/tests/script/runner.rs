@@ -1,11 +1,11 @@
 //! Executes the commands of a script on a cluster of three nodes, and turns the resulting messages, responses
 //! and state changes into trace lines.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use chronik_log::{Entry, EntryKind, LogConfig, UnsyncedPolicy};
 use chronik_replica::*;
-use chronik_sorted::SortedMap;
 use chronik_wire::types::{NodeId, Offset};
 use raft::eraftpb::MessageType;
 
@@ -40,7 +40,7 @@ pub(super) struct ScriptRunner {
     options: RunOptions,
     world: World,
     formatter: MessageFormatter,
-    states: SortedMap<i32, NodeState>,
+    states: BTreeMap<i32, NodeState>,
     readers: Vec<PendingReads>,
     appends: Vec<PendingAppend>,
     /// The numbers of `ask` commands and of appends so far, which are used to name them in the trace.
@@ -54,7 +54,7 @@ impl ScriptRunner {
             options,
             world: World::new(0),
             formatter: MessageFormatter::default(),
-            states: SortedMap::new(),
+            states: BTreeMap::new(),
             readers: Vec::new(),
             appends: Vec::new(),
             ask_count: 0,

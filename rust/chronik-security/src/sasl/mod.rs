@@ -90,13 +90,13 @@ pub(crate) mod tests {
     use crate::token::TokenRules;
     use chronik_metadata::ScramCredential;
 
-    use chronik_sorted::SortedMap;
+    use std::collections::BTreeMap;
 
     /// In-memory credentials for tests, with the wall clock fixed at 0.
     #[derive(Default)]
     pub(crate) struct TestCredentials {
-        pub(crate) passwords: SortedMap<String, Secret>,
-        pub(crate) scram_credentials: SortedMap<(String, Mechanism), ScramCredential>,
+        pub(crate) passwords: BTreeMap<String, Secret>,
+        pub(crate) scram_credentials: BTreeMap<(String, Mechanism), ScramCredential>,
         pub(crate) token_rules: Option<TokenRules>,
         pub(crate) password_cache: PasswordCache,
         /// How many decoys were requested.

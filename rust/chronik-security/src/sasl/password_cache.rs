@@ -4,8 +4,9 @@
 //! would do that work for every connection. The cache verifies a client that reconnects with the same
 //! password with a single HMAC.
 
+use std::collections::BTreeMap;
+
 use chronik_metadata::ScramCredential;
-use chronik_sorted::SortedMap;
 use parking_lot::Mutex;
 use ring::hmac;
 use ring::rand::SystemRandom;
@@ -19,7 +20,7 @@ const USERS_MAX: usize = 1_000;
 pub struct PasswordCache {
     /// `None` if the system's random number generator failed, which disables the cache.
     key: Option<hmac::Key>,
-    by_user: Mutex<SortedMap<String, hmac::Tag>>,
+    by_user: Mutex<BTreeMap<String, hmac::Tag>>,
 }
 
 impl Default for PasswordCache {

@@ -360,7 +360,7 @@ mod tests {
             credential_from_password(Mechanism::ScramSha256, "tiger", b"1h4kz0c9x7w2m5qj8r3t6v0bna", 2);
         let binary = credential_from_password(Mechanism::ScramSha256, "tiger", &[0xff; 100], 3);
         let users = (0..200).map(|number| format!("user-{number}"));
-        let mut lengths = chronik_sorted::SortedSet::new();
+        let mut lengths = std::collections::BTreeSet::new();
         for user in users {
             let decoy = decoy_credential([&by_java, &binary], &user);
             assert_eq!(decoy, decoy_credential([&by_java, &binary], &user));

@@ -5,11 +5,11 @@ mod claims;
 mod issuer;
 mod keys;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
-use chronik_sorted::SortedMap;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -67,7 +67,7 @@ impl TokenRules {
     /// # Errors
     /// No JWKS is configured and unsigned tokens are disabled, or the JWKS cannot be opened.
     pub(crate) fn from_config(
-        config: &SortedMap<String, String>,
+        config: &BTreeMap<String, String>,
         listener: &str,
         open_keys: KeySourceOpener<'_>,
     ) -> Result<TokenRules, String> {
@@ -219,7 +219,7 @@ pub(crate) mod tests {
     const NOW_MS: i64 = 1_800_000_000_000;
 
     pub(crate) fn rules_for_issuer(issuer: &TokenIssuer, config: &[(&str, &str)]) -> TokenRules {
-        let mut config: SortedMap<_, _> =
+        let mut config: BTreeMap<_, _> =
             config.iter().map(|&(name, value)| (name.to_owned(), value.to_owned())).collect();
         config.insert(KEY_SET_URL.to_owned(), "here".to_owned());
         TokenRules::from_config(&config, "X", &|_| Ok(Arc::new(KeySet::parse(&issuer.public_jwks_json())?)))

@@ -1,12 +1,12 @@
 //! The two ways in which `chronik-server cluster` reaches a cluster.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::{BufMut, Bytes};
 use chronik_admin::{EncodedRequest, Error, Result, Transport};
 use chronik_node::kafka_client::{ClientError, ClientOptions, KafkaClient};
 use chronik_node::{ADMIN_APIS, AdminCallError, AdminClient, HostPort, NodeId};
-use chronik_sorted::SortedMap;
 use chronik_wire::frame::FrameLimits;
 use chronik_wire::messages::{ApiVersionsRequest, ApiVersionsResponse};
 
@@ -39,7 +39,7 @@ pub(super) fn connect(settings: &Settings, timeout: Duration) -> Result<Box<dyn 
 
 struct RaftListeners {
     client: AdminClient,
-    members: SortedMap<NodeId, String>,
+    members: BTreeMap<NodeId, String>,
     /// The node that has served the latest request for any node. It is tried first.
     responder: Option<NodeId>,
     timeout: Duration,

@@ -3,6 +3,7 @@
 //! A record that is produced again is committed. The output therefore has only what a `read_committed` consumer could
 //! ever receive: no deleted records, no transaction markers, and no records of aborted or open transactions.
 
+use std::collections::BTreeMap;
 use std::ops::{ControlFlow, Range};
 
 use base64::Engine;
@@ -10,7 +11,6 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use chronik_log::inspect::LogFiles;
 use chronik_log::{EntryKind, LogError, Offset};
-use chronik_sorted::SortedMap;
 use chronik_wire::batch::{BatchError, BatchView, ControlMarker, EndTransaction, Record};
 use serde_json::{Map, Value, json};
 
@@ -24,9 +24,9 @@ type Visited = Result<ControlFlow<()>, VisitError>;
 #[derive(Default)]
 struct Uncommitted {
     /// The first offset of each producer's open transaction.
-    open: SortedMap<i64, Offset>,
+    open: BTreeMap<i64, Offset>,
     /// The offsets of each producer's aborted transactions, in ascending order.
-    aborted: SortedMap<i64, Vec<Range<Offset>>>,
+    aborted: BTreeMap<i64, Vec<Range<Offset>>>,
 }
 
 impl Uncommitted {

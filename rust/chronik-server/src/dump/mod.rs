@@ -16,6 +16,7 @@ mod partition;
 mod tests;
 pub(crate) mod text;
 
+use std::collections::BTreeSet;
 use std::io::{ErrorKind, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -25,7 +26,6 @@ use chronik_log::inspect::LogFiles;
 use chronik_log::{Disk, LogError, Offset, journal};
 use chronik_metadata::MetaImage;
 use chronik_recovery::RecoveryError;
-use chronik_sorted::SortedSet;
 use chronik_wire::types::{PartitionKey, TopicId};
 use clap::Args;
 
@@ -104,7 +104,7 @@ pub(crate) fn dump(
     path: &Path,
     out: &mut dyn Write,
 ) -> Result<DumpOutcome, DumpError> {
-    let mut dump = Dumper { options, out, error_count: 0, reported_errors: SortedSet::new() };
+    let mut dump = Dumper { options, out, error_count: 0, reported_errors: BTreeSet::new() };
     match dump.print_path(path).and_then(|()| Ok(dump.out.flush()?)) {
         Err(DumpError::Output(error)) if error.kind() == ErrorKind::BrokenPipe => {}
         result => result?,
@@ -119,7 +119,7 @@ struct Dumper<'a> {
     error_count: u64,
     /// The errors that were already printed. The tail of a log is read twice, when the log is opened and when
     /// its batches are printed, so the same error can occur twice.
-    reported_errors: SortedSet<String>,
+    reported_errors: BTreeSet<String>,
 }
 
 /// The directory of a replica, and the partition that it belongs to.

@@ -1,5 +1,6 @@
 //! Prints which node and cluster a data directory belongs to, and one line per partition.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use chronik_admin::format::{self, Align};
@@ -7,7 +8,6 @@ use chronik_broker::stored::read_metadata;
 use chronik_log::inspect::LogFiles;
 use chronik_log::{Disk, LogError, read_identity, read_levels};
 use chronik_metadata::MetaImage;
-use chronik_sorted::SortedSet;
 use chronik_wire::level::Level;
 
 use super::{DumpError, Dumper, ReplicaDirectory, list_replicas, text};
@@ -62,7 +62,7 @@ impl Dumper<'_> {
             }
         }
         self.print_table_and_errors(&format::table(&COLUMNS, &rows), &errors)?;
-        let topics: SortedSet<_> = replicas.iter().map(|replica| &replica.topic).collect();
+        let topics: BTreeSet<_> = replicas.iter().map(|replica| &replica.topic).collect();
         let size = format::size(size_bytes);
         let (topics, partitions) = (topics.len(), replicas.len());
         writeln!(self.out, "\n{topics} topics, {partitions} partitions, {segments} segments, {size}")?;

@@ -3,9 +3,10 @@
 //! Unlike a node, this module reads each listener separately and assumes PLAINTEXT for an unmapped name, so that one
 //! invalid listener does not hide the others.
 
+use std::collections::BTreeMap;
+
 use chronik_broker::security::SecurityProtocol;
 use chronik_node::{ListenerEntry, kafka_listeners, parse_listener_list};
-use chronik_sorted::SortedMap;
 
 pub(crate) const LISTENERS: &str = "listeners";
 pub(crate) const ADVERTISED_LISTENERS: &str = "advertised.listeners";
@@ -34,7 +35,7 @@ pub(crate) fn split_list(list: &str) -> impl Iterator<Item = &str> {
 ///
 /// # Errors
 /// An entry is malformed, or has an unknown security protocol.
-pub fn parse(config: &SortedMap<String, String>, key: &str) -> Result<Vec<Listener>, String> {
+pub fn parse(config: &BTreeMap<String, String>, key: &str) -> Result<Vec<Listener>, String> {
     let value = |name: &str| config.get(name).map_or("", String::as_str);
     let mut listeners = Vec::new();
     for entry in split_list(value(key)) {
@@ -55,7 +56,7 @@ pub fn parse(config: &SortedMap<String, String>, key: &str) -> Result<Vec<Listen
 /// The entry names an unknown protocol.
 pub fn protocol(name: &str, map: &str) -> Result<SecurityProtocol, String> {
     let default = SecurityProtocol::from_name(&name.to_uppercase()).unwrap_or(SecurityProtocol::Plaintext);
-    let config = SortedMap::from([
+    let config = BTreeMap::from([
         (LISTENERS.to_owned(), format!("{name}://:0")),
         (PROTOCOL_MAP.to_owned(), format!("{map},{name}:{default}").to_uppercase()),
     ]);

@@ -3,10 +3,10 @@
 //!
 //! Unlike in Kafka, the three providers need no declaration under these names.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use chronik_node::config_catalogue::server_keys::CONFIG_PROVIDERS;
-use chronik_sorted::SortedMap;
 
 use super::properties::{self, MalformedEscape};
 
@@ -35,8 +35,8 @@ pub(crate) fn is_declaration(name: &str) -> bool {
 /// The providers of a configuration, and what they read.
 pub(crate) struct Providers<'a> {
     /// The settings for which [`is_declaration`] is true.
-    pub(crate) declarations: SortedMap<String, String>,
-    pub(crate) environment: &'a SortedMap<String, String>,
+    pub(crate) declarations: BTreeMap<String, String>,
+    pub(crate) environment: &'a BTreeMap<String, String>,
     pub(crate) read_file: &'a dyn Fn(&Path) -> Result<String, String>,
 }
 

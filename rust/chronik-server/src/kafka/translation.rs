@@ -2,6 +2,7 @@
 //!
 //! Kafka ignores a name that it does not know, so such configurations contain many. They are reported and left out.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use chronik_broker::security::SecurityProtocol;
@@ -9,7 +10,6 @@ use chronik_node::config_catalogue::{
     ConfigEffect, SettingName, broker_key, broker_keys, broker_synonyms, displayable_name,
     is_security_critical, nearest_among, server_keys, topic_keys,
 };
-use chronik_sorted::{SortedMap, SortedSet};
 
 use super::jaas;
 use super::listeners::{self, ADVERTISED_LISTENERS, LISTENER_SETTINGS, LISTENERS, Listener, PROTOCOL_MAP};
@@ -30,20 +30,20 @@ const BROKER_ONLY: [&str; 6] =
     ["authorizer.class.name", LISTENERS, PROTOCOL_MAP, MECHANISMS, CLIENT_AUTH, "super.users"];
 
 /// Broker settings by their Kafka names.
-pub(crate) type BrokerSettings = SortedMap<String, Sourced<String>>;
+pub(crate) type BrokerSettings = BTreeMap<String, Sourced<String>>;
 
 /// The inputs of [`translate`].
 pub(crate) struct Inputs<'a> {
     /// The settings that the variables override, such as those of a properties file.
     pub(crate) base: BrokerSettings,
     /// The variables. Names that do not begin with `KAFKA_` are skipped.
-    pub(crate) variables: &'a SortedMap<String, String>,
+    pub(crate) variables: &'a BTreeMap<String, String>,
     /// The settings that override the variables, from chronik's own configuration.
     pub(crate) own: BrokerSettings,
     /// The name of a listener that exists even if no setting declares it, as in a test cluster.
     pub(crate) default_listener: Option<&'a str>,
     /// What `${env:NAME}` refers to.
-    pub(crate) environment: &'a SortedMap<String, String>,
+    pub(crate) environment: &'a BTreeMap<String, String>,
     pub(crate) read_file: &'a dyn Fn(&Path) -> Result<String, String>,
 }
 
@@ -76,13 +76,13 @@ pub(crate) fn translate(inputs: Inputs<'_>, findings: &mut Findings) -> Translat
     let map = settings.get(PROTOCOL_MAP).map_or("", |map| map.value.as_str());
     let has_sasl = |name: &&str| listeners::protocol(name, map).is_ok_and(SecurityProtocol::has_sasl);
     let names = declared.iter().map(|listener| listener.name.as_str()).chain(default_listener);
-    let sasl_listeners: SortedSet<String> = names.filter(has_sasl).map(str::to_uppercase).collect();
+    let sasl_listeners: BTreeSet<String> = names.filter(has_sasl).map(str::to_uppercase).collect();
     add_users(variables, &sasl_listeners, read_file, &mut settings, findings);
     Translation { settings, unresolved }
 }
 
 /// Returns the settings without their sources.
-pub(crate) fn values(settings: &BrokerSettings) -> SortedMap<String, String> {
+pub(crate) fn values(settings: &BrokerSettings) -> BTreeMap<String, String> {
     settings.iter().map(|(name, entry)| (name.clone(), entry.value.clone())).collect()
 }
 
@@ -107,7 +107,7 @@ pub(crate) fn is_safe_to_ignore(name: &str) -> bool {
 }
 
 fn add_variables(
-    environment: &SortedMap<String, String>,
+    environment: &BTreeMap<String, String>,
     has_default_listener: bool,
     settings: &mut BrokerSettings,
     findings: &mut Findings,
@@ -146,7 +146,7 @@ fn add_variables(
 }
 
 /// Returns the `KAFKA_*` variables in order of increasing precedence.
-pub(crate) fn kafka_variables(environment: &SortedMap<String, String>) -> Vec<(&str, &str)> {
+pub(crate) fn kafka_variables(environment: &BTreeMap<String, String>) -> Vec<(&str, &str)> {
     let mut found: Vec<(&str, &str)> = environment
         .iter()
         .map(|(variable, value)| (variable.as_str(), env::unquote(value)))
@@ -293,8 +293,8 @@ fn add_bitnami_client_auth(declared: &[Listener], settings: &mut BrokerSettings)
 /// Gives each SASL listener that has no PLAIN users those of the JAAS file in `KAFKA_OPTS`, or those of Bitnami's
 /// variables.
 fn add_users(
-    variables: &SortedMap<String, String>,
-    sasl_listeners: &SortedSet<String>,
+    variables: &BTreeMap<String, String>,
+    sasl_listeners: &BTreeSet<String>,
     read_file: &dyn Fn(&Path) -> Result<String, String>,
     settings: &mut BrokerSettings,
     findings: &mut Findings,

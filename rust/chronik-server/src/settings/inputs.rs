@@ -1,16 +1,16 @@
 //! Everything that the settings are resolved from. The caller supplies all I/O.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use chronik_node::DirectoryContents;
-use chronik_sorted::SortedMap;
 
 /// The inputs of [`Settings::resolve`](super::Settings::resolve).
 pub struct ConfigInputs<'a> {
     /// The flag values, keyed by name including the leading dashes.
-    pub flags: &'a SortedMap<&'static str, String>,
+    pub flags: &'a BTreeMap<&'static str, String>,
     /// All environment variables of the process.
-    pub environment: &'a SortedMap<String, String>,
+    pub environment: &'a BTreeMap<String, String>,
     /// The name of the configuration file, for use in messages, and its contents.
     pub file: Option<(&'a str, &'a str)>,
     /// The number of CPU cores, which determines the default number of shards.

@@ -6,11 +6,11 @@
 //! [`KafkaConfig::remove_conflicting`] drops the Kafka name with a warning. A value from Kafka's own configuration is
 //! never a conflict: the native setting overrides it.
 
+use std::collections::BTreeMap;
 use std::fmt::Display;
 
 use chronik_node::config_catalogue::server_keys;
 use chronik_node::{ListenerEntry, parse_listener_list};
-use chronik_sorted::SortedMap;
 
 use super::inputs::ConfigInputs;
 use super::kafka_sources;
@@ -24,7 +24,7 @@ pub(super) struct KafkaConfig(BrokerSettings);
 
 /// Reads the settings of chronik's own configuration.
 fn read_own(layers: &Layers<'_>, findings: &mut Findings) -> BrokerSettings {
-    let mut config = SortedMap::new();
+    let mut config = BTreeMap::new();
     for (name, entry) in &layers.file.kafka_config {
         let source = Source::File(entry.location.clone());
         config.insert(name.clone(), Sourced { value: entry.text.clone(), source });
@@ -142,7 +142,7 @@ impl KafkaConfig {
     }
 
     /// Returns the settings without their sources.
-    pub(super) fn values(&self) -> SortedMap<String, String> {
+    pub(super) fn values(&self) -> BTreeMap<String, String> {
         translation::values(&self.0)
     }
 

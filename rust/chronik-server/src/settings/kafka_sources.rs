@@ -1,7 +1,7 @@
 //! Collects the broker settings that were written for Apache Kafka: a properties file, and the `KAFKA_*` variables,
 //! which override it.
 
-use chronik_sorted::SortedMap;
+use std::collections::BTreeMap;
 
 use super::inputs::ConfigInputs;
 use crate::findings::Findings;
@@ -23,7 +23,7 @@ pub(super) fn read(
         let source = Source::Properties(entry.location.clone());
         translation::add(name, Sourced { value: entry.text.trim().to_owned(), source }, &mut base, findings);
     }
-    let (environment, none) = (layers.environment, SortedMap::new());
+    let (environment, none) = (layers.environment, BTreeMap::new());
     if let Some(reason) = ignore {
         for (variable, value) in translation::kafka_variables(environment) {
             report_ignored(variable, value, reason, &own, findings);

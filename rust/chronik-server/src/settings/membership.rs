@@ -7,9 +7,10 @@
 //! A node that joins a running cluster needs its own ID and the addresses of some existing members. Any peers
 //! are then only additional addresses to contact, and the node does not have to be one of them.
 
+use std::collections::BTreeMap;
+
 use chronik_node::AutoReadmit;
 use chronik_node::address::{HostPort, split_at_colons};
-use chronik_sorted::SortedMap;
 
 use super::kafka_config::KafkaConfig;
 use super::kraft;
@@ -99,7 +100,7 @@ pub(super) fn resolve(
     };
     let raft_peers = match layers.lookup_text(RAFT_PEERS) {
         Some(list) if !is_disabled_by_environment(&enabled) => parse_raft_peers(&list, findings),
-        _ => SortedMap::new(),
+        _ => BTreeMap::new(),
     };
     if findings.errors.len() > errors_before {
         return None;
@@ -237,8 +238,8 @@ fn peer_from_table(table: &PeerTable, findings: &mut Findings) -> Option<Peer> {
 }
 
 /// Parses a comma-separated list of `id@host:port` entries.
-fn parse_raft_peers(list: &Sourced<String>, findings: &mut Findings) -> SortedMap<i32, (HostPort, Source)> {
-    let mut peers = SortedMap::new();
+fn parse_raft_peers(list: &Sourced<String>, findings: &mut Findings) -> BTreeMap<i32, (HostPort, Source)> {
+    let mut peers = BTreeMap::new();
     for element in list.value.split(',').map(str::trim).filter(|element| !element.is_empty()) {
         let parsed = match element.split_once('@') {
             Some((id, address)) => parse_node_id(id).and_then(|id| {
@@ -263,7 +264,7 @@ fn parse_raft_peers(list: &Sourced<String>, findings: &mut Findings) -> SortedMa
 /// listed, the cluster consists of the nodes in that variable and this node.
 fn merge_raft_peers(
     mut peers: Vec<Peer>,
-    raft_peers: SortedMap<i32, (HostPort, Source)>,
+    raft_peers: BTreeMap<i32, (HostPort, Source)>,
     node_id: Option<&Sourced<i32>>,
     layers: &Layers<'_>,
     findings: &mut Findings,
@@ -298,8 +299,8 @@ fn check_peers(peers: &[Peer], findings: &mut Findings) {
     if peers.len() > PEERS_MAX {
         findings.error("", format!("too many peers: {}; the limit is {PEERS_MAX}", peers.len()));
     }
-    let mut ids: SortedMap<i32, &Peer> = SortedMap::new();
-    let mut addresses: SortedMap<(String, u16), (i32, &str)> = SortedMap::new();
+    let mut ids: BTreeMap<i32, &Peer> = BTreeMap::new();
+    let mut addresses: BTreeMap<(String, u16), (i32, &str)> = BTreeMap::new();
     for peer in peers {
         let location = peer.source.to_string();
         if ids.insert(peer.id, peer).is_some() {

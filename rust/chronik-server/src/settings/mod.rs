@@ -17,12 +17,12 @@ mod peer;
 pub(crate) mod replication;
 pub(crate) mod storage;
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use chronik_node::address::HostPort;
 use chronik_node::config_catalogue::{nearest_among, server_keys};
 use chronik_node::{AutoReadmit, DirectoryContents, Durability};
-use chronik_sorted::SortedMap;
 
 use crate::env;
 use crate::file::ConfigFile;
@@ -80,7 +80,7 @@ pub struct Settings {
     /// The memory limit in bytes, or `None` for that of the container or machine.
     pub memory_limit: Option<Sourced<usize>>,
     /// The broker settings from all sources, by their Kafka names.
-    pub kafka_config: SortedMap<String, Sourced<String>>,
+    pub kafka_config: BTreeMap<String, Sourced<String>>,
     /// The log filter: a level, or `target=level` pairs.
     pub log_filter: Sourced<String>,
 }
@@ -113,7 +113,7 @@ const LOG: Setting = Setting { flag: Some("--log"), variable: Some(env::RUST_LOG
 
 impl Settings {
     /// Returns the Kafka settings without their sources, as a node takes them.
-    pub(crate) fn broker_config(&self) -> SortedMap<String, String> {
+    pub(crate) fn broker_config(&self) -> BTreeMap<String, String> {
         self.kafka_config
             .iter()
             .map(|(name, sourced)| (name.clone(), sourced.value.trim().to_owned()))
@@ -292,8 +292,8 @@ fn parse_apply_or_ignore(text: &str) -> Result<bool, String> {
 
 /// Returns the path of the configuration file. `--config` takes precedence over `CHRONIK_CLUSTER_CONFIG`.
 pub fn config_path(
-    flags: &SortedMap<&'static str, String>,
-    environment: &SortedMap<String, String>,
+    flags: &BTreeMap<&'static str, String>,
+    environment: &BTreeMap<String, String>,
 ) -> Option<Sourced<PathBuf>> {
     let setting = Setting { flag: Some("--config"), variable: Some(env::CLUSTER_CONFIG), key: None };
     let layers = Layers { flags, environment, file: ConfigFile::default() };
@@ -303,7 +303,7 @@ pub fn config_path(
 
 /// Checks the `CHRONIK_*` variables. An unknown variable causes a warning, or an error if it looks like a security
 /// setting.
-fn check_environment(environment: &SortedMap<String, String>, findings: &mut Findings) {
+fn check_environment(environment: &BTreeMap<String, String>, findings: &mut Findings) {
     for (name, value) in environment.iter().filter(|(name, _)| name.starts_with(VARIABLE_PREFIX)) {
         if env::is_kubernetes_service_link(value) {
             findings.note(

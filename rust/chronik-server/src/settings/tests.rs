@@ -704,8 +704,8 @@ fn an_empty_data_directory_is_rejected_while_the_default_one_has_data() {
 
 #[test]
 fn tilde_expands_to_home_and_causes_a_warning_if_home_is_unset() {
-    let flags = SortedMap::from([("--config", "~/node.toml".to_owned())]);
-    let environment = SortedMap::from([("HOME".to_owned(), "/home/ada".to_owned())]);
+    let flags = BTreeMap::from([("--config", "~/node.toml".to_owned())]);
+    let environment = BTreeMap::from([("HOME".to_owned(), "/home/ada".to_owned())]);
     assert_eq!(config_path(&flags, &environment).unwrap().value, Path::new("/home/ada/node.toml"));
     assert!(
         resolve_warnings(&[("--data-dir", "~/data")], "")[0].contains("cannot expand the home directory")

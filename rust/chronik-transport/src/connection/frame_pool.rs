@@ -1,10 +1,10 @@
 //! Reserves the memory of a large request before it is read. An admitted frame can therefore always be completed,
 //! and partial frames cannot deadlock.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::task::{Context, Waker};
 
-use chronik_sorted::SortedMap;
 use parking_lot::Mutex;
 
 /// Memory for frames, which the shards of a node share. An unused pool admits one frame of any size.
@@ -13,7 +13,7 @@ pub(super) struct FramePool {
     capacity: usize,
     used: usize,
     /// The size and the task of each waiting frame, by ticket number. A connection has at most one.
-    waiting: SortedMap<u64, (usize, Waker)>,
+    waiting: BTreeMap<u64, (usize, Waker)>,
     next_number: u64,
     prefers_newest: bool,
 }

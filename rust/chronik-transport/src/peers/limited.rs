@@ -4,11 +4,11 @@
 //! requires. Urgent messages, such as heartbeats, are not limited: between servers they overtake the records and need
 //! almost no bandwidth.
 
+use std::collections::BTreeMap;
 use std::num::NonZeroU64;
 use std::sync::Arc;
 
 use chronik_broker::PeerMessage;
-use chronik_sorted::SortedMap;
 use chronik_wire::types::NodeId;
 use parking_lot::Mutex;
 
@@ -60,7 +60,7 @@ impl LimitedLink {
 
 /// The limited links of one shard, by sender and receiver.
 #[derive(Default)]
-pub struct LimitedLinks(SortedMap<(NodeId, NodeId), LimitedLink>);
+pub struct LimitedLinks(BTreeMap<(NodeId, NodeId), LimitedLink>);
 
 impl LimitedLinks {
     /// Sets or removes the limit from `from` to `to`. The message that is being carried arrives immediately.

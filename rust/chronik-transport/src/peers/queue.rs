@@ -9,14 +9,13 @@
 //!
 //! Consecutive queued appends of one group are merged into one, so the follower acknowledges them once.
 
-use std::collections::VecDeque;
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
 use chronik_broker::{BrokerConfig, NodeMessage, PeerMessage};
 use chronik_replica::{Charge, MemoryUse};
-use chronik_sorted::SortedMap;
-use chronik_sorted::map::Entry;
 use chronik_wire::types::{NodeId, PartitionKey};
 
 use super::{Framing, SendMode};
@@ -31,7 +30,7 @@ type FlowKey = Option<PartitionKey>;
 pub struct SendQueue {
     urgent: VecDeque<PeerMessage>,
     /// The flows that have messages. Each is listed once, in `light` or in `heavy`.
-    flows: SortedMap<FlowKey, Flow>,
+    flows: BTreeMap<FlowKey, Flow>,
     light: VecDeque<FlowKey>,
     heavy: VecDeque<FlowKey>,
     /// The bytes that light flows have sent since a heavy one had its turn.

@@ -1,7 +1,8 @@
 //! The encodings that a field can select with `as`.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
-use chronik_sorted::SortedMap;
 
 use super::{Coded, Format, check_size};
 use crate::codec::{DecodeError, Reader, put_unsigned_varlong, put_varlong};
@@ -176,15 +177,15 @@ impl<T: Coded> Format<Vec<T>> for Short {
 /// A map with at most `MAX` entries.
 pub struct AtMost<const MAX: usize>;
 
-impl<K: Coded + Ord, V: Coded, const MAX: usize> Format<SortedMap<K, V>> for AtMost<MAX> {
+impl<K: Coded + Ord, V: Coded, const MAX: usize> Format<BTreeMap<K, V>> for AtMost<MAX> {
     const BYTES_MIN: usize = 4;
 
-    fn put(value: &SortedMap<K, V>, out: &mut Vec<u8>) {
+    fn put(value: &BTreeMap<K, V>, out: &mut Vec<u8>) {
         value.put(out);
     }
 
-    fn get(from: &mut Reader) -> Result<SortedMap<K, V>, DecodeError> {
-        let map: SortedMap<K, V> = Coded::get(from)?;
+    fn get(from: &mut Reader) -> Result<BTreeMap<K, V>, DecodeError> {
+        let map: BTreeMap<K, V> = Coded::get(from)?;
         check_size("entries of a map", map.len(), MAX)?;
         Ok(map)
     }

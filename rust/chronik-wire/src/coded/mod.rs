@@ -11,10 +11,10 @@
 pub mod formats;
 mod macros;
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use chronik_sorted::{SortedMap, SortedSet};
 
 use crate::codec::{DecodeError, DecodeErrorKind, EncodeError, Reader};
 use crate::error_code::ErrorCode;
@@ -281,7 +281,7 @@ impl<T: Coded> Coded for Vec<T> {
     }
 }
 
-impl<T: Coded + Ord> Coded for SortedSet<T> {
+impl<T: Coded + Ord> Coded for BTreeSet<T> {
     const BYTES_MIN: usize = 4;
 
     fn put(&self, out: &mut Vec<u8>) {
@@ -298,7 +298,7 @@ impl<T: Coded + Ord> Coded for SortedSet<T> {
     }
 }
 
-impl<K: Coded + Ord, V: Coded> Coded for SortedMap<K, V> {
+impl<K: Coded + Ord, V: Coded> Coded for BTreeMap<K, V> {
     const BYTES_MIN: usize = 4;
 
     fn put(&self, out: &mut Vec<u8>) {
@@ -311,7 +311,7 @@ impl<K: Coded + Ord, V: Coded> Coded for SortedMap<K, V> {
 
     fn get(from: &mut Reader) -> Result<Self, DecodeError> {
         let length = get_length(from, K::BYTES_MIN + V::BYTES_MIN)?;
-        let mut map = SortedMap::new();
+        let mut map = BTreeMap::new();
         for _ in 0..length {
             let (key, value) = (K::get(from)?, V::get(from)?);
             if map.last_key_value().is_some_and(|(last, _)| *last >= key) {
@@ -391,7 +391,7 @@ mod tests {
         round_trip(0x1234_5678_u32);
         round_trip(String::from("größe"));
         round_trip(vec![(NodeId(1), Some(true)), (NodeId(-1), None)]);
-        round_trip(SortedMap::from([(String::from("a"), 1_u8), (String::from("b"), 2)]));
+        round_trip(BTreeMap::from([(String::from("a"), 1_u8), (String::from("b"), 2)]));
         round_trip::<Result<u8, String>>(Err(String::from("no")));
     }
 
@@ -416,7 +416,7 @@ mod tests {
     fn map_with_unordered_keys_is_rejected() {
         let mut out = Vec::new();
         vec![(2_u8, 0_u8), (1, 0)].put(&mut out);
-        let error = <SortedMap<u8, u8> as Coded>::get(&mut Reader::new(out.into())).unwrap_err();
+        let error = <BTreeMap<u8, u8> as Coded>::get(&mut Reader::new(out.into())).unwrap_err();
         assert_eq!(error.kind, NOT_ORDERED);
     }
 

@@ -1,7 +1,8 @@
 //! AlterUserScramCredentials (key 51) sets and removes the SCRAM credentials of users.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
-use chronik_sorted::SortedSet;
 
 use crate::error_code::ErrorCode;
 use crate::error_response::ErrorResponse;
@@ -46,7 +47,7 @@ message! {
 impl ErrorResponse for AlterUserScramCredentialsRequest {
     fn error_response(self, _version: i16, error_code: ErrorCode) -> Self::Response {
         let deleted = self.deletions.into_iter().map(|credential| credential.name);
-        let users: SortedSet<String> =
+        let users: BTreeSet<String> =
             deleted.chain(self.upsertions.into_iter().map(|credential| credential.name)).collect();
         let result = |user| AlterUserScramCredentialsResult { user, error_code, error_message: None };
         AlterUserScramCredentialsResponse {

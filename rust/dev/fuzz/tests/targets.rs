@@ -2,11 +2,11 @@
 //! both, and random bytes.
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use chronik_fuzz::{FuzzOutcome, TARGETS, Target};
-use chronik_sorted::SortedSet;
 use proptest::prelude::*;
 use proptest::test_runner::{Config, TestRunner};
 
@@ -176,11 +176,11 @@ tests! {
 
 #[test]
 fn targets_match_tests_fuzz_binaries_and_corpus_directories() {
-    let names: SortedSet<String> = TARGETS.iter().map(|target| target.name.to_owned()).collect();
-    assert_eq!(TESTED.iter().map(|name| (*name).to_owned()).collect::<SortedSet<_>>(), names);
+    let names: BTreeSet<String> = TARGETS.iter().map(|target| target.name.to_owned()).collect();
+    assert_eq!(TESTED.iter().map(|name| (*name).to_owned()).collect::<BTreeSet<_>>(), names);
     let here = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let listed = |dir: &str| -> SortedSet<String> {
-        let Ok(files) = fs::read_dir(here.join(dir)) else { return SortedSet::new() };
+    let listed = |dir: &str| -> BTreeSet<String> {
+        let Ok(files) = fs::read_dir(here.join(dir)) else { return BTreeSet::new() };
         files.map(|file| file.unwrap().path().file_stem().unwrap().to_str().unwrap().to_owned()).collect()
     };
     assert_eq!(listed("fuzz/fuzz_targets"), names);

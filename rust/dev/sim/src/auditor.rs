@@ -20,10 +20,11 @@ mod expiry;
 mod last_copies;
 pub(crate) mod memory;
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use chronik_metadata::UncleanElection;
 use chronik_metadata::limits::UNCLEAN_ELECTION_TERM_GAP;
 use chronik_replica::{Host, Index, MemberId, Membership, Replica, ReplicaMessage};
-use chronik_sorted::{SortedMap, SortedSet};
 use chronik_splitmix::mix;
 use chronik_wire::types::{NodeId, PartitionKey};
 
@@ -57,34 +58,34 @@ struct GroupHistory {
     /// The unclean election that began the group.
     election: Option<UncleanElection>,
     /// The leader of each term.
-    leaders: SortedMap<u64, NodeId>,
+    leaders: BTreeMap<u64, NodeId>,
     /// The first state observed at each applied index.
-    applied: SortedMap<Index, AppliedState>,
+    applied: BTreeMap<Index, AppliedState>,
     /// The incarnation, member ID and last applied index of each node's replica.
-    progress: SortedMap<NodeId, (u64, MemberId, Index)>,
+    progress: BTreeMap<NodeId, (u64, MemberId, Index)>,
 }
 
 /// The invariant checker, with everything that it has observed about each Raft group so far.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Auditor {
-    groups: SortedMap<GroupId, GroupHistory>,
+    groups: BTreeMap<GroupId, GroupHistory>,
     /// By node and shard.
-    last_seen: SortedMap<(NodeId, usize), LastSeen>,
+    last_seen: BTreeMap<(NodeId, usize), LastSeen>,
     durability: DurabilityChecker,
     pub(crate) expiry: expiry::ExpiryChecker,
     pub(crate) last_copies: LastCopies,
     /// Groups of deleted topics, from which at least one node has removed its replica. They are no longer
     /// checked, because the other nodes remove theirs as soon as they learn of the deletion.
-    deleted: SortedSet<PartitionKey>,
+    deleted: BTreeSet<PartitionKey>,
     /// Replicas of deleted topics that a node has removed and must not create again.
-    removed: SortedMap<(NodeId, PartitionKey), RemovedReplica>,
+    removed: BTreeMap<(NodeId, PartitionKey), RemovedReplica>,
     violations: Vec<String>,
     /// Number of terms that had a leader, over all groups.
     pub(crate) terms_led: u64,
     /// Descriptions of the stopped replicas found since the last call to `check_stopped_replicas`.
     unchecked_stops: Vec<String>,
     /// Number of stopped replicas, by stop reason.
-    pub(crate) stops: SortedMap<String, u64>,
+    pub(crate) stops: BTreeMap<String, u64>,
 }
 
 impl Auditor {

@@ -1,10 +1,10 @@
 //! Runs the schedules of a range of seeds on several threads and aggregates their outcomes. A campaign stops
 //! at its last seed, its time limit or its failure limit.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use chronik_sorted::{SortedMap, SortedSet};
 use parking_lot::Mutex;
 
 use crate::finding::Finding;
@@ -46,15 +46,15 @@ pub struct Totals {
     /// Number of trace events.
     pub events: u64,
     /// The node and coverage counters, by name.
-    pub counters: SortedMap<String, u64>,
+    pub counters: BTreeMap<String, u64>,
     /// Number of faults that took effect, by kind.
-    pub faults: SortedMap<&'static str, u64>,
+    pub faults: BTreeMap<&'static str, u64>,
     /// The findings of the failed schedules, by seed.
-    pub failures: SortedMap<u64, Vec<Finding>>,
+    pub failures: BTreeMap<u64, Vec<Finding>>,
     /// How often each rule was broken, by name.
-    pub rules: SortedMap<String, RuleTotals>,
+    pub rules: BTreeMap<String, RuleTotals>,
     /// How often each known fault showed, by name.
-    pub known_faults: SortedMap<&'static str, RuleTotals>,
+    pub known_faults: BTreeMap<&'static str, RuleTotals>,
     /// Real time that the campaign took.
     pub elapsed: Duration,
 }
@@ -84,13 +84,12 @@ impl Totals {
         for (name, count) in &outcome.faults {
             *self.faults.entry(name).or_default() += count;
         }
-        let rules: SortedSet<_> = outcome.findings.iter().map(|finding| finding.rule.clone()).collect();
+        let rules: BTreeSet<_> = outcome.findings.iter().map(|finding| finding.rule.clone()).collect();
         let first = || RuleTotals { schedules: 0, first_seed: outcome.plan.seed, first_after: elapsed };
         for rule in rules {
             self.rules.entry(rule).or_insert_with(first).schedules += 1;
         }
-        let faults: SortedSet<_> =
-            outcome.expected_failures.iter().filter_map(Finding::known_fault).collect();
+        let faults: BTreeSet<_> = outcome.expected_failures.iter().filter_map(Finding::known_fault).collect();
         for fault in faults {
             self.known_faults.entry(fault).or_insert_with(first).schedules += 1;
         }

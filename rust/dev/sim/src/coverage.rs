@@ -2,9 +2,8 @@
 //! campaign proves nothing about a path that it never took, so `run --coverage` fails in that case.
 
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::rc::Rc;
-
-use chronik_sorted::SortedMap;
 
 /// A rare code path and its counter.
 #[derive(Clone, Copy, Debug)]
@@ -166,7 +165,7 @@ observed_paths! {
 
 /// Counts, by name, the rare paths for which nodes have no counter. All clones share the same counts.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct CoverageCounters(Rc<RefCell<SortedMap<&'static str, u64>>>);
+pub(crate) struct CoverageCounters(Rc<RefCell<BTreeMap<&'static str, u64>>>);
 
 impl CoverageCounters {
     /// Counts one occurrence of a rare path.
@@ -175,13 +174,13 @@ impl CoverageCounters {
     }
 
     /// Returns the current counts.
-    pub(crate) fn counts(&self) -> SortedMap<String, u64> {
+    pub(crate) fn counts(&self) -> BTreeMap<String, u64> {
         self.0.borrow().iter().map(|(name, count)| ((*name).to_owned(), *count)).collect()
     }
 }
 
 /// Returns the paths that were taken fewer than `min_count` times, each with its count.
-pub fn uncovered_paths(counters: &SortedMap<String, u64>, min_count: u64) -> Vec<(RarePath, u64)> {
+pub fn uncovered_paths(counters: &BTreeMap<String, u64>, min_count: u64) -> Vec<(RarePath, u64)> {
     RARE_PATHS
         .iter()
         .chain(OBSERVED_RARE_PATHS)

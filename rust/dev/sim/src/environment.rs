@@ -2,6 +2,7 @@
 //! executor and the trace.
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::future::Future;
 use std::pin::Pin;
 use std::rc::Rc;
@@ -11,7 +12,6 @@ use bytes::Bytes;
 use chronik_broker::LocalFuture;
 use chronik_broker::NodeStatus;
 use chronik_replica::{ColdRead, LogTaskKind, SyncJob, SyncReport};
-use chronik_sorted::SortedMap;
 use chronik_wire::types::NodeId;
 
 use crate::calm_periods::CalmPeriods;
@@ -153,7 +153,7 @@ pub(crate) struct Environment {
     last_stamp_ns: Cell<u64>,
     /// The last time at which each node was frozen, slowed or down, in microseconds; `u64::MAX` while it
     /// still is.
-    impaired_until_us: RefCell<SortedMap<NodeId, u64>>,
+    impaired_until_us: RefCell<BTreeMap<NodeId, u64>>,
 }
 
 impl Environment {

@@ -1,9 +1,9 @@
 //! The violations that a schedule reports.
 
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::fmt;
 
-use chronik_sorted::SortedMap;
 use chronik_wire::error_code::ErrorCode;
 
 /// Maximum number of findings that are kept for one rule. Later ones are usually consequences of the first.
@@ -69,7 +69,7 @@ impl fmt::Display for Finding {
 
 /// Separates the findings that fail a schedule from those of known faults, and keeps the first ones of each rule or fault.
 pub(crate) fn split_off_known(mut findings: Vec<Finding>) -> (Vec<Finding>, Vec<Finding>) {
-    let mut counts: SortedMap<_, usize> = SortedMap::new();
+    let mut counts: BTreeMap<_, usize> = BTreeMap::new();
     findings.retain(|finding| {
         let count = counts.entry((finding.known_fault(), finding.rule.clone())).or_default();
         *count += 1;

@@ -8,7 +8,8 @@
 //! duplication and delay. Strays are single messages of some kinds that are lost, repeated or late, on any link.
 //! Faults are identified by their index in the plan.
 
-use chronik_sorted::SortedMap;
+use std::collections::BTreeMap;
+
 use chronik_wire::types::NodeId;
 
 use crate::plan::{NetworkPlan, Noise, Strays};
@@ -30,15 +31,15 @@ pub(crate) struct Network {
     plan: NetworkPlan,
     random: Random,
     /// Additional noise, by fault.
-    fault_noise: SortedMap<usize, Noise>,
+    fault_noise: BTreeMap<usize, Noise>,
     /// The rules for strays, by fault.
-    strays: SortedMap<usize, Strays>,
+    strays: BTreeMap<usize, Strays>,
     /// The start time of each cut, by link and fault.
-    cuts: SortedMap<(Link, usize), u64>,
+    cuts: BTreeMap<(Link, usize), u64>,
     /// The start time of each blackhole and whether the connection survives it, by link and fault.
-    blackholes: SortedMap<(Link, usize), (u64, bool)>,
+    blackholes: BTreeMap<(Link, usize), (u64, bool)>,
     /// Arrival time of the last message sent on each ordered link, in microseconds.
-    last_arrival_us: SortedMap<Link, u64>,
+    last_arrival_us: BTreeMap<Link, u64>,
     /// Number of messages dropped by cuts and noise.
     pub(crate) lost: u64,
 }
@@ -48,11 +49,11 @@ impl Network {
         Network {
             plan,
             random,
-            fault_noise: SortedMap::new(),
-            strays: SortedMap::new(),
-            cuts: SortedMap::new(),
-            blackholes: SortedMap::new(),
-            last_arrival_us: SortedMap::new(),
+            fault_noise: BTreeMap::new(),
+            strays: BTreeMap::new(),
+            cuts: BTreeMap::new(),
+            blackholes: BTreeMap::new(),
+            last_arrival_us: BTreeMap::new(),
             lost: 0,
         }
     }

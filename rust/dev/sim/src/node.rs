@@ -7,6 +7,7 @@ mod request_watch;
 mod shard;
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -17,7 +18,6 @@ use chronik_broker::{
 use chronik_log::MemDisk;
 use chronik_metadata::Endpoint;
 use chronik_replica::{Faults, GateMode, Host, HostConfig, ReplicaCounters, ReplicaError, SyncMode};
-use chronik_sorted::SortedMap;
 use chronik_transport::connection::ClientMemory;
 use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, PartitionKey};
@@ -102,7 +102,7 @@ impl Node {
                 voters: params.initial_members,
                 advertised: endpoint(id, 0),
                 protocol: SecurityProtocol::Plaintext,
-                listeners: SortedMap::new(),
+                listeners: BTreeMap::new(),
                 pinned: Some(endpoint(id, 10_000)),
                 peer: None,
                 contacts: params.contacts,

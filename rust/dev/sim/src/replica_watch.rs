@@ -1,8 +1,9 @@
 //! Tracks which replicas hibernate and at which cluster level each node runs, so that reads and faults can be
 //! counted by the state that they met. It serves only coverage: no client acts on it.
 
+use std::collections::BTreeMap;
+
 use chronik_replica::Host;
-use chronik_sorted::SortedMap;
 use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, PartitionKey};
 
@@ -17,8 +18,8 @@ struct Hibernation {
 /// The state of each node after its latest turn.
 #[derive(Default)]
 pub(crate) struct ReplicaWatch {
-    hibernating: SortedMap<(NodeId, PartitionKey), Hibernation>,
-    levels: SortedMap<NodeId, Level>,
+    hibernating: BTreeMap<(NodeId, PartitionKey), Hibernation>,
+    levels: BTreeMap<NodeId, Level>,
 }
 
 impl ReplicaWatch {

@@ -17,11 +17,11 @@
 //! that diverged replicas stop.
 
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::rc::Rc;
 
 use chronik_history::{Call, FINAL_PHASE, History, Operation, PhaseArgs};
-use chronik_sorted::SortedMap;
 
 use crate::client::{
     HistoryCheckpoint, Topic, Workload, check_copies, create_topics, create_users, read_all_replicas,
@@ -81,11 +81,11 @@ pub struct Outcome {
     /// Number of acknowledged batches.
     pub acknowledged: u64,
     /// The counters of all nodes, summed up, and the coverage counters.
-    pub counters: SortedMap<String, u64>,
+    pub counters: BTreeMap<String, u64>,
     /// How often each kind of fault took effect.
-    pub faults: SortedMap<&'static str, u64>,
+    pub faults: BTreeMap<&'static str, u64>,
     /// Number of stopped replicas, by stop reason.
-    pub stops: SortedMap<String, u64>,
+    pub stops: BTreeMap<String, u64>,
     /// Whether the final reads have completed. Otherwise a lost record is found only if a client has read past it.
     pub has_read_all_replicas: bool,
     /// The history of client operations.
@@ -135,9 +135,9 @@ pub fn run(plan: &Plan, output_mode: OutputMode) -> Outcome {
                 simulated_us: 0,
                 operations: 0,
                 acknowledged: 0,
-                counters: SortedMap::new(),
-                faults: SortedMap::new(),
-                stops: SortedMap::new(),
+                counters: BTreeMap::new(),
+                faults: BTreeMap::new(),
+                stops: BTreeMap::new(),
                 history: History::default(),
                 timeline: None,
                 has_read_all_replicas: false,

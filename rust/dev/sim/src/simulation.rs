@@ -33,11 +33,11 @@ mod snapshots;
 mod surviving_disks;
 mod throttles;
 
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use bytes::Bytes;
 use chronik_broker::PeerMessage;
-use chronik_sorted::SortedMap;
 use chronik_transport::peers::Framing;
 use chronik_wire::types::NodeId;
 
@@ -79,7 +79,7 @@ pub(crate) struct Simulation {
     changes: MembershipChanges,
     faults: FaultState,
     /// The running clones, by fault.
-    clones: SortedMap<usize, clones::ClonedNode>,
+    clones: BTreeMap<usize, clones::ClonedNode>,
 }
 
 impl Simulation {
@@ -98,7 +98,7 @@ impl Simulation {
             bottlenecks: Bottlenecks::default(),
             changes: MembershipChanges::new(&env, &random, &coverage),
             faults: FaultState::default(),
-            clones: SortedMap::new(),
+            clones: BTreeMap::new(),
             plan,
             env,
             random,
@@ -127,7 +127,7 @@ impl Simulation {
     }
 
     /// Returns how often each kind of fault took effect.
-    pub(crate) fn fault_counts(&self) -> SortedMap<&'static str, u64> {
+    pub(crate) fn fault_counts(&self) -> BTreeMap<&'static str, u64> {
         self.faults.counts().clone()
     }
 
@@ -161,8 +161,8 @@ impl Simulation {
 
     /// Returns the counters of all nodes, summed over all incarnations, and the simulator's coverage
     /// counters.
-    pub(crate) fn counters(&self) -> SortedMap<String, u64> {
-        let mut sum: SortedMap<String, u64> = SortedMap::new();
+    pub(crate) fn counters(&self) -> BTreeMap<String, u64> {
+        let mut sum: BTreeMap<String, u64> = BTreeMap::new();
         for (name, count) in self.servers.iter().flat_map(|(_, server)| server.counters()) {
             *sum.entry(name).or_default() += count;
         }

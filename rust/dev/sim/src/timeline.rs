@@ -1,11 +1,11 @@
 //! Records the data for a run's HTML timeline. Recording does not affect the run.
 
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use chronik_broker::Timeline;
 use chronik_history::{History, timeline};
-use chronik_sorted::SortedMap;
 use chronik_wire::types::NodeId;
 use serde_json::{Value, json};
 
@@ -15,7 +15,7 @@ pub(crate) struct TimelineRecording {
     /// The events that the nodes record themselves.
     pub(crate) node_events: Arc<Timeline>,
     /// The faults, by their index in the plan.
-    faults: RefCell<SortedMap<usize, Value>>,
+    faults: RefCell<BTreeMap<usize, Value>>,
     /// One history for each restore of a cluster snapshot, plus the final one.
     histories: RefCell<Vec<History>>,
 }

@@ -6,13 +6,13 @@
 //!
 //! Tests: tests/server/test_repair.py.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use chronik_log::LogError;
 use chronik_metadata::unclean_election::{ElectionPlan, SurveyStatus};
 use chronik_metadata::{Action, ItemError, MetaImage};
 use chronik_replica::Host;
-use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::describe_log_dirs::METADATA_TOPIC;
 use chronik_wire::messages::elect_leaders::{ElectLeadersRequest, RepairAction, RepairResult};
@@ -97,8 +97,8 @@ pub(crate) async fn serve(
 fn find_partitions<'a>(
     image: &MetaImage,
     request: &'a ElectLeadersRequest,
-) -> SortedMap<PartitionKey, &'a str> {
-    let mut names = SortedMap::new();
+) -> BTreeMap<PartitionKey, &'a str> {
+    let mut names = BTreeMap::new();
     for requested in request.topic_partitions.iter().flatten() {
         if requested.topic == METADATA_TOPIC {
             names.insert(PartitionKey::META, METADATA_TOPIC);
@@ -190,7 +190,7 @@ async fn check_no_label_is_newer(broker: &BrokerParts, committed: Offset) -> Res
     let labels = labels
         .ok_or_else(|| blocked(format!("Node {node} is stopping.")))?
         .map_err(|error| blocked(format!("Node {node} cannot read its directories: {error}.")))?;
-    let topics: SortedSet<&str> =
+    let topics: BTreeSet<&str> =
         labels.iter().filter(|label| label.offset >= end).map(|label| &*label.name).collect();
     if topics.is_empty() {
         return Ok(());

@@ -9,9 +9,10 @@
 //! 4. Each node applies the election to its replica (`shard::partitions::fencing`). The survivor becomes the leader,
 //!    and the new replicas copy its log.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use chronik_metadata::unclean_election::{self, Alternatives, ElectionPlan, SurveyStatus};
 use chronik_metadata::{Action, ElectUnclean, ItemError, LogEnds, MetaImage};
-use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::{NodeId, PartitionKey};
 use futures_util::future::join;
@@ -24,7 +25,7 @@ use crate::shard::{errors, losses};
 use crate::state::runtime::timeout_at;
 
 /// For each partition, its election or the reason why it has none.
-pub(crate) type ElectionResults = SortedMap<PartitionKey, Result<ElectionPlan, ItemError>>;
+pub(crate) type ElectionResults = BTreeMap<PartitionKey, Result<ElectionPlan, ItemError>>;
 
 /// How far a request may go.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -101,7 +102,7 @@ pub(crate) async fn elect(
 fn node_for_empty_log(
     image: &MetaImage,
     key: PartitionKey,
-    live: &SortedSet<NodeId>,
+    live: &BTreeSet<NodeId>,
 ) -> Option<(NodeId, u64)> {
     let is_usable = |node: &&NodeId| image.is_eligible_voter(**node);
     let usable: Vec<&NodeId> = live.iter().filter(is_usable).collect();

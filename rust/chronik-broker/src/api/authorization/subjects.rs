@@ -2,11 +2,11 @@
 //! authorized as topic `T`, and any other subject as a topic with its own name, in whichever context it is. A whole
 //! context is authorized as the cluster.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use chronik_coordinator::registry::{RegistryError, RegistryState, Version, code, names};
 use chronik_security::{CLUSTER_NAME, Operation, ResourceType};
-use chronik_sorted::SortedSet;
 use chronik_wire::api::ApiKey;
 
 use crate::api::permissions::Permissions;
@@ -44,7 +44,7 @@ impl SubjectAccess {
     /// Whether the client may read a version: it may read its subject, or a version that refers to it, because a
     /// deserializer needs the references of the schemas that it reads.
     pub fn may_read_version(&self, state: &RegistryState, version: &Version) -> bool {
-        self.reaches_readable(state, version, &mut SortedSet::new())
+        self.reaches_readable(state, version, &mut BTreeSet::new())
     }
 
     /// Returns the first version that the client may read. It visits each referring version only once.
@@ -53,7 +53,7 @@ impl SubjectAccess {
         state: &'s RegistryState,
         versions: impl IntoIterator<Item = &'s Arc<Version>>,
     ) -> Option<&'s Arc<Version>> {
-        let mut seen = SortedSet::new();
+        let mut seen = BTreeSet::new();
         versions.into_iter().find(|version| self.reaches_readable(state, version, &mut seen))
     }
 
@@ -61,7 +61,7 @@ impl SubjectAccess {
         &self,
         state: &'s RegistryState,
         version: &'s Version,
-        seen: &mut SortedSet<(&'s str, i32)>,
+        seen: &mut BTreeSet<(&'s str, i32)>,
     ) -> bool {
         let mut pending = vec![version];
         while let Some(version) = pending.pop() {

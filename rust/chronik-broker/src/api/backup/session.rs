@@ -1,13 +1,13 @@
 //! Executes the requests of one backup on one node. Dropping the session ends its pause and releases its logs.
 
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
 use chronik_log::{DiskError, Index, PinnedLog};
 use chronik_mutants::{Mutant, is_injected};
 use chronik_replica::{GateError, GateErrorKind, GatePass, Host};
-use chronik_sorted::SortedMap;
 use chronik_wire::types::{Offset, PartitionKey};
 use tokio::sync::oneshot;
 
@@ -28,7 +28,7 @@ pub struct BackupSession {
     /// The timer of a pause takes the guard. Each pause has its own cell, so that an earlier timer cannot.
     pause: RefCell<Rc<RefCell<Option<PauseGuard>>>>,
     /// At most one log per replica of this node.
-    logs: RefCell<SortedMap<PartitionKey, Arc<PinnedLog>>>,
+    logs: RefCell<BTreeMap<PartitionKey, Arc<PinnedLog>>>,
 }
 
 impl BackupSession {

@@ -1,8 +1,9 @@
 //! Leader hints (KIP-951). In newer API versions, an error response can name the partition's current leader
 //! and its address, so that the client can retry there without a Metadata request.
 
+use std::collections::BTreeSet;
+
 use chronik_metadata::MetaImage;
-use chronik_sorted::SortedSet;
 use chronik_wire::messages::common::{LeaderIdAndEpoch, NodeEndpoint};
 use chronik_wire::types::{NodeId, PartitionKey};
 
@@ -22,7 +23,7 @@ pub(crate) fn leader_endpoints(
     hints: &[LeaderIdAndEpoch],
     listener: Option<&str>,
 ) -> Vec<NodeEndpoint> {
-    let leader_ids: SortedSet<NodeId> = hints.iter().map(|hint| NodeId(hint.leader_id)).collect();
+    let leader_ids: BTreeSet<NodeId> = hints.iter().map(|hint| NodeId(hint.leader_id)).collect();
     leader_ids
         .into_iter()
         .filter_map(|id| image.brokers.get(&id))

@@ -3,8 +3,9 @@
 //! A consumer that is redirected to a dead or lagging follower stops receiving records. A follower therefore
 //! qualifies only if it is alive, active in the Raft group and in the ISR, and can be expected to pass the read gate.
 
+use std::collections::BTreeMap;
+
 use chronik_replica::{FollowerProgress, ReadView};
-use chronik_sorted::SortedMap;
 use chronik_wire::types::NodeId;
 
 /// The rack ids from which a preferred read replica is chosen (KIP-392).
@@ -15,7 +16,7 @@ pub(crate) struct RackInfo {
     /// This node's `broker.rack`.
     pub(crate) local_rack: Option<String>,
     /// The rack of each live node that has one.
-    pub(crate) live_node_racks: SortedMap<NodeId, String>,
+    pub(crate) live_node_racks: BTreeMap<NodeId, String>,
 }
 
 /// Returns the most caught-up qualifying follower in the client's rack, or `None` if this node should serve the

@@ -5,7 +5,7 @@
 //! does not visit the quiet partitions. It only requests fresh statuses from their witnesses, which are few
 //! however many partitions there are (see `gate` in `chronik_replica`). All other partitions are *pending*.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::future::poll_fn;
 use std::rc::Rc;
 use std::sync::{Arc, Weak};
@@ -14,7 +14,6 @@ use std::task::Poll;
 use chronik_metadata::MetaImage;
 use chronik_mutants::{Mutant, is_injected};
 use chronik_replica::{Role, StatusBoard, Watch, Witnesses};
-use chronik_sorted::SortedMap;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::error_response::TopicNameOrId;
 use chronik_wire::messages::fetch::{FetchPartition, FetchRequest, FetchResponse, PartitionData};
@@ -93,9 +92,9 @@ pub(crate) struct Subscription {
     entries: HashMap<PartitionId, Entry>,
     /// The pending partitions that the current request has not taken yet.
     pending: HashSet<PartitionId>,
-    quiet: SortedMap<PartitionKey, QuietPartition>,
+    quiet: BTreeMap<PartitionKey, QuietPartition>,
     /// The number of quiet partitions that each set of witnesses confirms.
-    witnesses: SortedMap<Witnesses, usize>,
+    witnesses: BTreeMap<Witnesses, usize>,
     quiet_led_count: usize,
     next_rank: u64,
     /// The length of the longest topic name that a request has listed.
@@ -106,7 +105,7 @@ pub(crate) struct Subscription {
     pub(crate) backlogs: Backlogs,
     /// A poll cannot be cancelled, so the next request continues it. Otherwise a busy local partition would leave one
     /// behind with every request.
-    pub(crate) forwarded_polls: SortedMap<NodeId, ForwardedPoll>,
+    pub(crate) forwarded_polls: BTreeMap<NodeId, ForwardedPoll>,
 }
 
 impl Subscription {
@@ -114,8 +113,8 @@ impl Subscription {
         Subscription {
             entries: HashMap::new(),
             pending: HashSet::new(),
-            quiet: SortedMap::new(),
-            witnesses: SortedMap::new(),
+            quiet: BTreeMap::new(),
+            witnesses: BTreeMap::new(),
             quiet_led_count: 0,
             next_rank: 0,
             name_bytes_max: 0,
@@ -123,7 +122,7 @@ impl Subscription {
             basis: None,
             watch: Watch::new(board),
             backlogs: Backlogs::default(),
-            forwarded_polls: SortedMap::new(),
+            forwarded_polls: BTreeMap::new(),
         }
     }
 

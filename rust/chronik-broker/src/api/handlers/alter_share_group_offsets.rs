@@ -9,9 +9,10 @@
 //!
 //! Tests: tests/share_groups.rs.
 
+use std::collections::BTreeMap;
+
 use chronik_coordinator::groups::{GroupCall, GroupReply, Groups};
 use chronik_coordinator::share::ShareCall;
-use chronik_sorted::SortedMap;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::error_response::TopicNameOrId;
 use chronik_wire::messages::alter_share_group_offsets::{
@@ -55,7 +56,7 @@ fn error_response(error_code: ErrorCode) -> AlterShareGroupOffsetsResponse {
 }
 
 /// The topic name and the new start offset of each partition, keyed by topic id and partition index.
-type StartOffsets = SortedMap<(TopicId, i32), (String, i64)>;
+type StartOffsets = BTreeMap<(TopicId, i32), (String, i64)>;
 
 /// Validates the requested partitions. Returns the start offsets of the valid ones, and a response in which
 /// only the invalid ones have an error so far.
@@ -113,7 +114,7 @@ async fn reset_start_offsets(
     start_offsets: &StartOffsets,
     response: &mut AlterShareGroupOffsetsResponse,
 ) -> Result<(), ErrorCode> {
-    let mut topics: SortedMap<TopicId, ShareTopicPartitions> = SortedMap::new();
+    let mut topics: BTreeMap<TopicId, ShareTopicPartitions> = BTreeMap::new();
     for ((topic_id, partition), (name, _)) in start_offsets {
         let topic = topics.entry(*topic_id).or_insert_with(|| ShareTopicPartitions {
             topic_id: *topic_id,

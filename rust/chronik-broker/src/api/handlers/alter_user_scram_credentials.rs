@@ -7,9 +7,10 @@
 //!
 //! Tests: tests/authentication.rs, tests/broker/test_security.py.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use chronik_metadata::{Action, AlterScramCredentials, ItemError, ReplyBody, ScramCredential};
 use chronik_security::{ITERATIONS, Mechanism, credential_from_salted_password};
-use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::alter_user_scram_credentials::{
     AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse, AlterUserScramCredentialsResult,
@@ -51,11 +52,11 @@ pub(crate) async fn handle(
 /// such a user are dropped.
 fn validate_request(
     request: AlterUserScramCredentialsRequest,
-) -> (Vec<CredentialChange>, SortedMap<String, Option<ItemError>>) {
-    let (mut changes, mut errors) = (Vec::new(), SortedMap::new());
+) -> (Vec<CredentialChange>, BTreeMap<String, Option<ItemError>>) {
+    let (mut changes, mut errors) = (Vec::new(), BTreeMap::new());
     let removed = request.deletions.into_iter().map(|entry| (entry.name, entry.mechanism, None));
     let set = request.upsertions.into_iter().map(|entry| (entry.name.clone(), entry.mechanism, Some(entry)));
-    let mut seen = SortedSet::new();
+    let mut seen = BTreeSet::new();
     for (user, mechanism, upsertion) in removed.chain(set) {
         let is_new = seen.insert(user.clone());
         match validate_change(&user, mechanism, upsertion) {

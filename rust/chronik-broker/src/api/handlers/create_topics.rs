@@ -16,11 +16,10 @@
 //!
 //! Tests: tests/topics.rs, tests/administration/quotas.rs.
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 
 use chronik_metadata::config_catalogue;
 use chronik_metadata::{CreatedTopic, ItemError, MetaImage, NewTopic, Topic};
-use chronik_sorted::SortedMap;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::create_topics::{
     CreatableTopic, CreatableTopicConfigs, CreatableTopicResult, CreateTopicsRequest, CreateTopicsResponse,
@@ -171,7 +170,7 @@ fn describe_topic_configs(
     image: &MetaImage,
     topic: &NewTopic,
 ) -> Vec<CreatableTopicConfigs> {
-    let overrides: SortedMap<String, String> =
+    let overrides: BTreeMap<String, String> =
         topic.configs.iter().filter_map(|(name, value)| Some((name.clone(), value.clone()?))).collect();
     let requested_topic =
         Topic { name: topic.name.as_str().into(), id: topic.id, partitions: Vec::new(), configs: overrides };

@@ -8,8 +8,9 @@
 //!
 //! Tests: tests/administration/quotas.rs.
 
+use std::collections::BTreeMap;
+
 use chronik_metadata::{ItemError, QuotaEntity, QuotaEntityKind};
-use chronik_sorted::SortedMap;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::describe_client_quotas::{
     ComponentData, DescribeClientQuotasRequest, DescribeClientQuotasResponse, EntityData, EntryData,
@@ -74,8 +75,8 @@ enum EntityNameFilter {
 
 fn parse_filter(
     components: &[ComponentData],
-) -> Result<SortedMap<QuotaEntityKind, EntityNameFilter>, ItemError> {
-    let mut filter = SortedMap::new();
+) -> Result<BTreeMap<QuotaEntityKind, EntityNameFilter>, ItemError> {
+    let mut filter = BTreeMap::new();
     for component in components {
         let entity_type = &component.entity_type;
         if entity_type.is_empty() {
@@ -125,7 +126,7 @@ fn parse_filter(
 }
 
 fn matches_filter(
-    filter: &SortedMap<QuotaEntityKind, EntityNameFilter>,
+    filter: &BTreeMap<QuotaEntityKind, EntityNameFilter>,
     strict: bool,
     entity: &QuotaEntity,
 ) -> bool {

@@ -14,9 +14,10 @@
 //!
 //! Tests: tests/configs.rs.
 
+use std::collections::BTreeMap;
+
 use chronik_metadata::config_catalogue::{self, ConfigKey, ConfigScope, SettingName};
 use chronik_metadata::{ConfigSource, ConfigSynonym, ItemError, ResolvedConfig};
-use chronik_sorted::SortedMap;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult, DescribeConfigsResponse,
@@ -91,7 +92,7 @@ impl ConfigEntry {
 fn describe_resource(
     context: &Context,
     metadata: &MetadataView,
-    static_configs: &SortedMap<String, String>,
+    static_configs: &BTreeMap<String, String>,
     resource: &DescribeConfigsResource,
 ) -> Result<Vec<ConfigEntry>, ItemError> {
     if !metadata.has_passed_gate {
@@ -118,7 +119,7 @@ fn describe_resource(
 fn topic_entries(
     context: &Context,
     metadata: &MetadataView,
-    static_configs: &SortedMap<String, String>,
+    static_configs: &BTreeMap<String, String>,
     name: &str,
 ) -> Result<Vec<ConfigEntry>, ItemError> {
     let node = context.broker.node.config.node;
@@ -138,7 +139,7 @@ fn topic_entries(
 fn broker_entries(
     context: &Context,
     metadata: &MetadataView,
-    static_configs: &SortedMap<String, String>,
+    static_configs: &BTreeMap<String, String>,
     name: &str,
 ) -> Result<Vec<ConfigEntry>, ItemError> {
     let node = context.broker.node.config.node;
@@ -172,7 +173,7 @@ fn broker_entries(
 fn group_entries(
     context: &Context,
     metadata: &MetadataView,
-    static_configs: &SortedMap<String, String>,
+    static_configs: &BTreeMap<String, String>,
     name: &str,
 ) -> Result<Vec<ConfigEntry>, ItemError> {
     if name.is_empty() {
@@ -202,7 +203,7 @@ fn cluster_default_entries(metadata: &MetadataView) -> Vec<ConfigEntry> {
 
 /// Returns this node's static configuration, completed with the values that were determined at startup, such
 /// as the node id and the listener address.
-fn effective_static_configs(config: &BrokerConfig) -> SortedMap<String, String> {
+fn effective_static_configs(config: &BrokerConfig) -> BTreeMap<String, String> {
     let mut static_configs = config.broker_config.clone();
     let address = format!("{}://{}:{}", config.protocol, config.advertised.host, config.advertised.port);
     let derived = [

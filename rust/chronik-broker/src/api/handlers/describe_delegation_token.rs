@@ -8,9 +8,10 @@
 //!
 //! Tests: tests/delegation_tokens.rs, tests/broker/test_parity.py.
 
+use std::collections::BTreeSet;
+
 use chronik_metadata::DelegationToken;
 use chronik_security::{Operation, ResourceType};
-use chronik_sorted::SortedSet;
 use chronik_wire::messages::describe_delegation_token::{
     DescribeDelegationTokenRequest, DescribeDelegationTokenResponse, DescribedDelegationToken,
     DescribedDelegationTokenRenewer,
@@ -29,7 +30,7 @@ pub(crate) async fn handle(
             return Ok(Some(DescribeDelegationTokenResponse { error_code, ..Default::default() }));
         }
     };
-    let owners: Option<SortedSet<String>> = request.owners.map(|owners| {
+    let owners: Option<BTreeSet<String>> = request.owners.map(|owners| {
         owners.iter().map(|owner| format!("{}:{}", owner.principal_type, owner.principal_name)).collect()
     });
     let is_requested = |token: &DelegationToken| {

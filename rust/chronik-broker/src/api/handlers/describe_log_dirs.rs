@@ -17,8 +17,9 @@
 //!
 //! Tests: tests/administration/log_dirs.rs.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use chronik_security::Operation;
-use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::messages::describe_log_dirs::{
     DescribeLogDirsPartition, DescribeLogDirsRequest, DescribeLogDirsResponse, DescribeLogDirsResult,
     DescribeLogDirsTopic,
@@ -34,7 +35,7 @@ pub(crate) async fn handle(
     context: Context,
     request: DescribeLogDirsRequest,
 ) -> HandlerResult<DescribeLogDirsResponse> {
-    let requested: Option<SortedSet<(&str, i32)>> = request.topics.as_ref().map(|topics| {
+    let requested: Option<BTreeSet<(&str, i32)>> = request.topics.as_ref().map(|topics| {
         let pairs = topics
             .iter()
             .flat_map(|topic| topic.partitions.iter().map(|partition| (&*topic.topic, *partition)));
@@ -43,7 +44,7 @@ pub(crate) async fn handle(
     let broker = &context.broker;
     let image = broker.node.image();
     let Inventory { replicas, volume, .. } = collect_inventory(&broker.hosts).await;
-    let mut topics: SortedMap<&str, Vec<DescribeLogDirsPartition>> = SortedMap::new();
+    let mut topics: BTreeMap<&str, Vec<DescribeLogDirsPartition>> = BTreeMap::new();
     for replica in &replicas {
         let Some(topic) = image.topic_by_id(replica.key.topic) else { continue };
         if requested

@@ -9,9 +9,10 @@
 //!
 //! Tests: tests/share_groups.rs.
 
+use std::collections::BTreeMap;
+
 use chronik_coordinator::groups::{GroupCall, GroupReply, Groups};
 use chronik_coordinator::share::{ShareCall, ShareResponse, ShareSummary};
-use chronik_sorted::SortedMap;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::error_response::TopicNameOrId;
 use chronik_wire::messages::describe_share_group_offsets::{
@@ -91,7 +92,7 @@ async fn describe_group(
     let exists = |topic: &&ShareTopicPartitions| topic.topic_id != TopicId::ZERO;
     let existing: Vec<ShareTopicPartitions> = requested.iter().filter(exists).cloned().collect();
     let replies = call_share_coordinators(context, &group_id, &existing, |_, _| ShareCall::Summarize).await;
-    let summaries: SortedMap<(TopicId, i32), Result<ShareSummary, ErrorCode>> = replies
+    let summaries: BTreeMap<(TopicId, i32), Result<ShareSummary, ErrorCode>> = replies
         .into_iter()
         .map(|(partition_id, reply)| match reply {
             Ok(ShareResponse::Summary(summary)) => (partition_id, Ok(summary)),
@@ -135,12 +136,12 @@ async fn resolve_topics(
 }
 
 /// The number of records whose delivery is not complete, keyed by topic id and partition index.
-type Lags = SortedMap<(TopicId, i32), Result<i64, ErrorCode>>;
+type Lags = BTreeMap<(TopicId, i32), Result<i64, ErrorCode>>;
 
 async fn compute_lags(
     context: &Context,
     topics: &[ShareTopicPartitions],
-    summaries: &SortedMap<(TopicId, i32), Result<ShareSummary, ErrorCode>>,
+    summaries: &BTreeMap<(TopicId, i32), Result<ShareSummary, ErrorCode>>,
 ) -> Lags {
     let lookups = topics.iter().flat_map(|topic| {
         topic.partitions.iter().filter_map(move |partition| {
@@ -187,7 +188,7 @@ async fn fetch_end_offset(
 
 fn to_topic_response(
     topic: ShareTopicPartitions,
-    summaries: &SortedMap<(TopicId, i32), Result<ShareSummary, ErrorCode>>,
+    summaries: &BTreeMap<(TopicId, i32), Result<ShareSummary, ErrorCode>>,
     lags: &Lags,
 ) -> DescribeShareGroupOffsetsResponseTopic {
     let partition = |partition_index: i32| {

@@ -12,8 +12,9 @@
 //!
 //! Tests: tests/metadata.rs.
 
+use std::collections::BTreeSet;
+
 use chronik_metadata::Topic;
-use chronik_sorted::SortedSet;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::describe_topic_partitions::{
     Cursor, DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse,
@@ -64,7 +65,7 @@ pub(crate) async fn handle(
         let mut topics = topics.filter(|topic| context.permissions.can_describe_topic(&topic.name));
         topics.find_map(|topic| page.add_topic(topic, start_partition_of(&topic.name)))
     } else {
-        let names: SortedSet<&str> = request.topics.iter().map(|topic| topic.name.as_str()).collect();
+        let names: BTreeSet<&str> = request.topics.iter().map(|topic| topic.name.as_str()).collect();
         names.range(first_topic..).find_map(|name| match metadata.image.topic(name) {
             Some(topic) if metadata.has_passed_gate => page.add_topic(topic, start_partition_of(name)),
             _ => page.add_topic_error(name),

@@ -6,8 +6,9 @@
 //!
 //! Tests: tests/administration/features.rs, tests/authentication.rs.
 
+use std::collections::BTreeMap;
+
 use chronik_metadata::MetaImage;
-use chronik_sorted::SortedMap;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::describe_user_scram_credentials::{
     CredentialInfo, DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse,
@@ -31,7 +32,7 @@ pub(crate) async fn handle(
         }));
     }
     let requested = request.users.filter(|users| !users.is_empty());
-    let mut occurrences_by_user: SortedMap<String, usize> = SortedMap::new();
+    let mut occurrences_by_user: BTreeMap<String, usize> = BTreeMap::new();
     match requested {
         Some(users) => {
             users.into_iter().for_each(|user| *occurrences_by_user.entry(user.name).or_default() += 1)

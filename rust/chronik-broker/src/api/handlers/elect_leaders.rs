@@ -22,11 +22,11 @@
 //!
 //! Tests: tests/administration/elections.rs, tests/unclean_elections.rs.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use chronik_metadata::{MetaImage, Topic};
 use chronik_replica::ReplicaError;
-use chronik_sorted::SortedMap;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::elect_leaders::{
     ElectLeadersRequest, ElectLeadersResponse, PartitionResult, RepairAction, ReplicaElectionResult,
@@ -259,7 +259,7 @@ async fn run_elections(context: &Context, elections: &mut [PartitionElection], d
     let index = |(index, election): (usize, &PartitionElection)| {
         ((election.topic.clone(), election.partition), index)
     };
-    let indexes: SortedMap<(String, i32), usize> = elections.iter().enumerate().map(index).collect();
+    let indexes: BTreeMap<(String, i32), usize> = elections.iter().enumerate().map(index).collect();
     for forwarded in forwarded {
         record_remote_errors(elections, &indexes, forwarded.await);
     }
@@ -276,7 +276,7 @@ fn forward_to_leaders(
     deadline_ms: u64,
 ) -> Vec<impl Future<Output = Option<ElectLeadersResponse>> + use<>> {
     let broker = &context.broker;
-    let mut by_leader: SortedMap<NodeId, SortedMap<String, Vec<i32>>> = SortedMap::new();
+    let mut by_leader: BTreeMap<NodeId, BTreeMap<String, Vec<i32>>> = BTreeMap::new();
     for election in elections.iter().filter(|election| election.outcome.is_none()) {
         let Some(transfer) = election.transfer else { continue };
         if transfer.from != broker.node.config.node {
@@ -285,7 +285,7 @@ fn forward_to_leaders(
         }
     }
     let remaining_ms = deadline_ms.saturating_sub(broker.runtime.now_ms());
-    let forward = |(leader, topics): (NodeId, SortedMap<String, Vec<i32>>)| {
+    let forward = |(leader, topics): (NodeId, BTreeMap<String, Vec<i32>>)| {
         let topics = topics.into_iter().map(|(topic, partitions)| TopicPartitions { topic, partitions });
         let request = ElectLeadersRequest {
             election_type: PREFERRED,
@@ -302,7 +302,7 @@ fn forward_to_leaders(
 /// progress until this node also knows the new leader.
 fn record_remote_errors(
     elections: &mut [PartitionElection],
-    indexes: &SortedMap<(String, i32), usize>,
+    indexes: &BTreeMap<(String, i32), usize>,
     response: Option<ElectLeadersResponse>,
 ) {
     for topic in response.into_iter().flat_map(|response| response.replica_election_results) {

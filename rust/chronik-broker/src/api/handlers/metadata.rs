@@ -28,11 +28,10 @@
 //!
 //! Tests: tests/metadata.rs.
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 
 use chronik_metadata::{ReadConsistency, Topic};
 use chronik_mutants::{Mutant, is_injected};
-use chronik_sorted::SortedMap;
 use chronik_wire::api::ApiKey;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::error_response::{RequestedTopics, TopicNameOrId};
@@ -79,7 +78,7 @@ impl RequestedTopic {
 }
 
 /// The errors of topics that could not be created automatically, by topic name.
-type CreationErrors = SortedMap<String, ErrorCode>;
+type CreationErrors = BTreeMap<String, ErrorCode>;
 
 pub(crate) async fn handle(
     mut context: Context,

@@ -20,9 +20,10 @@
 //!
 //! Tests: tests/groups.rs, tests/broker/test_groups.py.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use chronik_coordinator::groups::{GroupCall, GroupReply, Groups};
 use chronik_metadata::MetaImage;
-use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::error_response::ErrorResponse;
 use chronik_wire::messages::offset_fetch::{
@@ -160,7 +161,7 @@ fn remove_repeated_partitions(group: &mut OffsetFetchRequestGroup) {
     if count <= limits::REPEATED_OFFSETS_MAX {
         return;
     }
-    let mut seen = SortedMap::<_, SortedSet<i32>>::new();
+    let mut seen = BTreeMap::<_, BTreeSet<i32>>::new();
     for topic in group.topics.iter_mut().flatten() {
         let seen = seen.entry((topic.name.clone(), topic.topic_id)).or_default();
         topic.partition_indexes.retain(|index| seen.insert(*index));

@@ -17,6 +17,7 @@
 //!
 //! Tests: tests/share_fetches.rs, tests/clients/test_java.py.
 
+use std::collections::BTreeMap;
 use std::future::{Future, poll_fn};
 use std::pin::Pin;
 use std::sync::Arc;
@@ -24,7 +25,6 @@ use std::task::Poll;
 
 use chronik_coordinator::share::{AcquireMode, AcquireRequest, AcquiredRange};
 use chronik_replica::{GateDeadline, Watch};
-use chronik_sorted::SortedMap;
 use chronik_wire::api::ApiKey;
 use chronik_wire::codec::Records;
 use chronik_wire::error_code::ErrorCode;
@@ -121,7 +121,7 @@ pub(crate) async fn handle(
             // Boxed, so that this case does not enlarge the future of every request.
             Box::pin(fetch.run_at_nodes(by_node.into_iter().collect())).await
         } else {
-            fetch.run(by_node.into_iter().flat_map(|(_, partitions)| partitions).collect()).await
+            fetch.run(by_node.into_values().flatten().collect()).await
         }
     };
     let fetching = async {
@@ -376,7 +376,7 @@ impl ActiveShareFetch {
             let first = runtime.random_u64() % partitions.len() as u64;
             partitions.rotate_left(first as usize);
         }
-        let mut parts = SortedMap::new();
+        let mut parts = BTreeMap::new();
         for partition in nodes.iter().flat_map(|(_, partitions)| partitions) {
             parts.insert(*partition, SharePartitionFetch::new(*partition, ErrorCode::NONE));
         }

@@ -2,10 +2,11 @@
 //!
 //! It reads only local state, so it also works without a controller.
 
+use std::collections::BTreeSet;
+
 use chronik_log::SetAsideReason;
 use chronik_metadata::Assignment;
 use chronik_replica::{Host, ReachedLimits, Replica, ReplicaError};
-use chronik_sorted::SortedSet;
 use chronik_wire::messages::describe_log_dirs::{Finding, METADATA_TOPIC, ReplicaReport};
 use chronik_wire::types::PartitionKey;
 use futures_util::future::join_all;
@@ -71,7 +72,7 @@ pub(crate) fn findings(broker: &BrokerParts, may_see_settings: bool) -> Vec<Find
         add(Finding::NEEDS_READMISSION, other.0, cause);
     }
     let assignments = image.topics().flat_map(|topic| &topic.partitions);
-    let vacated: SortedSet<_> = assignments.flat_map(Assignment::vacancies).collect();
+    let vacated: BTreeSet<_> = assignments.flat_map(Assignment::vacancies).collect();
     for former in vacated.into_iter().filter(|former| !image.brokers.contains_key(former)) {
         add(Finding::MISSING_REPLICAS, former.0, format!("node {former} is no longer a member"));
     }

@@ -3,7 +3,8 @@
 //! The view lists a node as alive and in sync for a peer timeout after its death. A node therefore counts only if
 //! it responds to a request that was sent during the check.
 
-use chronik_sorted::SortedMap;
+use std::collections::BTreeMap;
+
 use chronik_wire::messages::describe_cluster::{DescribeClusterRequest, HealthCheck, OutOfSyncReplica};
 use chronik_wire::types::{NodeId, PartitionIndex, PartitionKey};
 
@@ -15,7 +16,7 @@ use crate::state::node_state::NodeState;
 pub(super) struct ReplicaReports {
     queried: Vec<NodeId>,
     /// For each node that has responded, its replicas that are not in sync.
-    responses: SortedMap<NodeId, SortedMap<PartitionKey, ReplicaHealth>>,
+    responses: BTreeMap<NodeId, BTreeMap<PartitionKey, ReplicaHealth>>,
 }
 
 impl ReplicaReports {
@@ -34,7 +35,7 @@ impl ReplicaReports {
             .iter()
             .map(|&peer| (peer, broker.peers.call_node(peer, HealthCheck::VERSION, &request, deadline_ms)))
             .collect();
-        let mut reports = ReplicaReports { queried, responses: SortedMap::new() };
+        let mut reports = ReplicaReports { queried, responses: BTreeMap::new() };
         for (peer, response) in sent {
             if let Some(response) = response.await.filter(|response| !response.error_code.is_error()) {
                 reports.insert(peer, &response.out_of_sync_replicas);

@@ -4,11 +4,11 @@
 //! and a node that restarts quickly stays in it, even with an empty disk. A replica is therefore in sync only if
 //! it also votes and has applied an entry of the leader's epoch.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use chronik_metadata::MetaImage;
 use chronik_replica::Host;
-use chronik_sorted::SortedMap;
 use chronik_wire::messages::describe_cluster::OutOfSyncReplica;
 use chronik_wire::types::{NodeId, PartitionKey};
 
@@ -46,7 +46,7 @@ pub(super) fn assigned_partitions(image: &MetaImage, node: NodeId) -> Arc<[Parti
 pub(super) async fn voting_replicas(
     broker: &BrokerParts,
     keys: Arc<[PartitionKey]>,
-) -> SortedMap<PartitionKey, VotingReplica> {
+) -> BTreeMap<PartitionKey, VotingReplica> {
     let own = broker.node.config.node;
     let read = move |host: &mut Host| {
         let voting = keys.iter().filter(|key| host.is_voting(**key)).filter_map(|key| host.replica(*key));
@@ -61,7 +61,7 @@ pub(super) async fn voting_replicas(
             })
             .collect::<Vec<_>>()
     };
-    let mut replicas = SortedMap::new();
+    let mut replicas = BTreeMap::new();
     for reply in broker.hosts.query_all_shards(read) {
         for (key, applied_epoch, voters, min_isr) in reply.await.unwrap_or_default() {
             let is_in_sync = broker.node.view.with(|view| {

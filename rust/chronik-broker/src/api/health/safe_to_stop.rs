@@ -4,8 +4,9 @@
 //! A group tolerates the stop if enough of its voters are on other nodes and in sync. A voter that lags does
 //! not count, because writes would stall until it has caught up.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use chronik_metadata::removal::format_nodes_with_verb;
-use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::types::NodeId;
 
 use super::peers::ReplicaReports;
@@ -27,7 +28,7 @@ pub(crate) async fn unsafe_to_stop_reason(broker: &BrokerParts) -> Option<Health
     }
     let reports = ReplicaReports::collect(broker, own).await;
     let (mut partitions, mut has_small_groups, mut has_high_minimum) = (Vec::new(), false, false);
-    let mut unhealthy: SortedMap<NodeId, ReplicaHealth> = SortedMap::new();
+    let mut unhealthy: BTreeMap<NodeId, ReplicaHealth> = BTreeMap::new();
     for (key, replica) in voting_replicas(broker, assigned_partitions(&node.image(), own)).await {
         let peers = || replica.voters.iter().copied().filter(|voter| *voter != own);
         let others: Vec<ReplicaHealth> = peers().map(|peer| reports.health(node, key, peer)).collect();
@@ -60,14 +61,14 @@ fn falls_below(required: usize, others: &[ReplicaHealth]) -> bool {
     1 + at_least(ReplicaHealth::Unknown) >= required && at_least(ReplicaHealth::InSync) < required
 }
 
-fn describe_causes(unhealthy: &SortedMap<NodeId, ReplicaHealth>, has_small_groups: bool) -> Vec<String> {
+fn describe_causes(unhealthy: &BTreeMap<NodeId, ReplicaHealth>, has_small_groups: bool) -> Vec<String> {
     let mut causes = Vec::new();
     for (health, state) in [
         (&[ReplicaHealth::Unreachable, ReplicaHealth::Unknown][..], "down or not responding"),
         (&[ReplicaHealth::NotVoting], "not voting"),
         (&[ReplicaHealth::Lagging], "not in sync"),
     ] {
-        let nodes: SortedSet<NodeId> =
+        let nodes: BTreeSet<NodeId> =
             unhealthy.keys().copied().filter(|node| health.contains(&unhealthy[node])).collect();
         if !nodes.is_empty() {
             causes.push(format!("{} {state}", format_nodes_with_verb(&nodes)));

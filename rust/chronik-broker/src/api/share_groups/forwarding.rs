@@ -27,11 +27,11 @@
 //! locked without reaching the client. Instead, this node sends a *probe*: a ShareFetch request that waits, with a
 //! `max_records` of 0. It uses no session epoch, and ends when records are available or the session has a new request.
 
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
 use chronik_mutants::{Mutant, is_injected};
-use chronik_sorted::SortedMap;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::level::Level;
 use chronik_wire::messages::share_acknowledge::{
@@ -61,9 +61,9 @@ pub(crate) fn group_by_node<T>(
     context: &Context,
     items: Vec<T>,
     partition_of: impl Fn(&T) -> SessionPartition,
-) -> SortedMap<NodeId, Vec<T>> {
+) -> BTreeMap<NodeId, Vec<T>> {
     let node = &context.broker.node;
-    let mut groups: SortedMap<NodeId, Vec<T>> = SortedMap::new();
+    let mut groups: BTreeMap<NodeId, Vec<T>> = BTreeMap::new();
     for item in items {
         let (topic, index) = partition_of(&item);
         let key = PartitionKey::new(topic, PartitionIndex(index));

@@ -3,11 +3,11 @@
 //! The group coordinator's reply lists the partitions. The request's handler then calls their share
 //! coordinators, and reports the results back to the group coordinator.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use chronik_coordinator::groups::{GroupCall, GroupReply, ShareInitReport, ShareInitRequest};
 use chronik_coordinator::share::{ShareCall, ShareKey, ShareReply};
-use chronik_sorted::SortedMap;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::ShareGroupHeartbeatResponse;
 use chronik_wire::messages::group_records::ShareTopicPartitions;
@@ -21,7 +21,7 @@ use crate::limits;
 pub(crate) const UNSET_START_OFFSET: i64 = -1;
 
 /// The share coordinator's reply for each partition.
-pub(crate) type ShareReplies = SortedMap<(TopicId, i32), ShareReply>;
+pub(crate) type ShareReplies = BTreeMap<(TopicId, i32), ShareReply>;
 
 /// Calls the share coordinator of each of a group's partitions concurrently, with the call that `call` builds
 /// for the partition.
@@ -101,14 +101,14 @@ pub(crate) async fn delete_share_states(
     context: &Context,
     group: &str,
     topics: Option<Vec<TopicId>>,
-) -> Result<SortedMap<TopicId, ErrorCode>, ErrorCode> {
+) -> Result<BTreeMap<TopicId, ErrorCode>, ErrorCode> {
     let delete_call = GroupCall::ShareDeleteStates { group_id: group.to_owned(), topics };
     let to_delete = match context.call_group_coordinator(group, delete_call).await {
         GroupReply::ShareDeleteStates(to_delete) => to_delete?,
         _ => return Err(ErrorCode::UNKNOWN_SERVER_ERROR),
     };
     let replies = call_share_coordinators(context, group, &to_delete, |_, _| ShareCall::Delete).await;
-    let mut codes: SortedMap<TopicId, ErrorCode> =
+    let mut codes: BTreeMap<TopicId, ErrorCode> =
         to_delete.iter().map(|topic| (topic.topic_id, ErrorCode::NONE)).collect();
     for ((topic, _), reply) in &replies {
         if let Err(code) = reply {

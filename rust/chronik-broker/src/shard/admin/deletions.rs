@@ -10,7 +10,7 @@
 //! Any node can take steps 2 and 3. The controller does so for a deletion whose request has failed. A request that finds the
 //! name reserved takes them too, and then repeats its command. A node with a stalled disk cannot, and asks the controller.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::rc::Rc;
 
 use chronik_metadata::removal::format_nodes_with_verb;
@@ -18,7 +18,6 @@ use chronik_metadata::{
     Action, DeleteTopics, DeletedTopic, ItemError, MetaImage, PendingDeletion, ReplyBody, TopicRef,
 };
 use chronik_mutants::{Mutant, is_injected};
-use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, Offset, TopicId};
@@ -38,7 +37,7 @@ struct Confirmation {
     /// The pending deletions that can be completed.
     complete: Vec<TopicId>,
     /// The errors of the others, by topic name.
-    blocked: SortedMap<String, ItemError>,
+    blocked: BTreeMap<String, ItemError>,
     /// Whether every live node has applied the deletions.
     is_on_live_nodes: bool,
 }
@@ -151,7 +150,7 @@ impl TopicAdmin {
         applied: Offset,
         names: impl Iterator<Item = &String>,
         deadline_ms: u64,
-    ) -> SortedMap<String, ItemError> {
+    ) -> BTreeMap<String, ItemError> {
         let topics: Vec<TopicRef> = names.cloned().map(TopicRef::Name).collect();
         let confirmation = tokio::select! {
             biased;
@@ -192,13 +191,13 @@ impl TopicAdmin {
         }
         let image = self.metadata.image();
         let pending: Vec<_> = topics.iter().filter_map(|topic| image.pending_deletion(topic)).collect();
-        let blocking_nodes = |(name, deletion): &(&String, &PendingDeletion), missing: &SortedSet<NodeId>| {
+        let blocking_nodes = |(name, deletion): &(&String, &PendingDeletion), missing: &BTreeSet<NodeId>| {
             // Another node may have completed the deletion meanwhile.
             let latest = self.metadata.image();
             let is_pending = latest.deletions.get(*name).is_some_and(|known| known.id == deletion.id);
             deletion.blocking_nodes(|node| is_pending && may_run_replicas((&image, &latest), missing, node))
         };
-        let is_enough = |missing: &SortedSet<NodeId>| {
+        let is_enough = |missing: &BTreeSet<NodeId>| {
             self.controller.are_all_down(missing)
                 && (self.runtime.now_ms() >= down_ms
                     || pending.iter().all(|deletion| blocking_nodes(deletion, missing).is_empty()))
@@ -265,7 +264,7 @@ impl TopicAdmin {
 /// Whether `node` may still run replicas of a deleted topic. The images are from before and after the confirmations.
 fn may_run_replicas(
     (before, after): (&MetaImage, &MetaImage),
-    missing: &SortedSet<NodeId>,
+    missing: &BTreeSet<NodeId>,
     node: NodeId,
 ) -> bool {
     let is_unconfirmed =
@@ -273,7 +272,7 @@ fn may_run_replicas(
     is_unconfirmed && after.brokers.contains_key(&node) && !is_injected(Mutant::DeletionIgnoresReplicas)
 }
 
-fn blocked_error(name: &str, nodes: &SortedSet<NodeId>) -> ItemError {
+fn blocked_error(name: &str, nodes: &BTreeSet<NodeId>) -> ItemError {
     timeout_error(format!(
         "Topic '{name}' is marked for deletion, but {} unavailable and could still serve it. The deletion \
          completes when enough of its replicas' nodes return. If a node has lost its disk, start it on an empty one \

@@ -3,6 +3,7 @@
 //! A topic is reported as created only after every live node knows the leader of each of its partitions. The client's next
 //! request therefore works on any node.
 
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -12,7 +13,6 @@ use chronik_metadata::{
 };
 use chronik_metadata::{config_catalogue, old_rules};
 use chronik_mutants::{Mutant, is_injected};
-use chronik_sorted::SortedMap;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::{Offset, TopicId};
 
@@ -237,7 +237,7 @@ impl TopicAdmin {
     ) -> Result<CreateTopicResults, ItemError> {
         let (mut outcomes, mut applied) =
             self.call_controller(requester, topics.clone(), deadline_ms).await?;
-        let mut reserved: SortedMap<_, _> = (outcomes.iter_mut())
+        let mut reserved: BTreeMap<_, _> = (outcomes.iter_mut())
             .filter(|(_, outcome)| outcome.as_ref().is_err_and(is_pending_deletion))
             .map(|(name, outcome)| (name.clone(), outcome))
             .collect();

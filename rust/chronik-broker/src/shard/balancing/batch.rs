@@ -1,8 +1,9 @@
 //! Chooses the next reassignments that the controller starts by itself. These functions are pure.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use chronik_metadata::planner::{self, Move, Nodes, Partition};
 use chronik_metadata::{Assignment, MetaImage, Topic};
-use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::messages::describe_log_dirs::DescribeLogDirsResult;
 use chronik_wire::types::{NodeId, PartitionKey};
 
@@ -15,7 +16,7 @@ use crate::state::config::BrokerConfig;
 pub(super) struct Availability {
     pub(super) nodes: Nodes,
     /// The partitions that cannot move because they have no leader.
-    pub(super) leaderless: SortedSet<PartitionKey>,
+    pub(super) leaderless: BTreeSet<PartitionKey>,
 }
 
 /// Planned moves, and the first reason why others are impossible.
@@ -57,7 +58,7 @@ pub(super) fn grow_internal_topics(image: &MetaImage, config: &BrokerConfig, nod
 /// while a reassignment is making progress; one that waits for a dead node is replaced.
 pub(super) fn plan_balance(image: &MetaImage, Availability { nodes, leaderless }: &Availability) -> Batch {
     let is_intact = |partition: &Partition| partition.replicas.iter().all(|node| nodes.contains_key(node));
-    let (mut partitions, mut fixed, mut obstacle) = (Vec::new(), SortedSet::new(), None);
+    let (mut partitions, mut fixed, mut obstacle) = (Vec::new(), BTreeSet::new(), None);
     for topic in image.topics() {
         for (key, assignment) in topic.keyed_partitions() {
             let partition = to_partition(topic, key, assignment);
@@ -88,7 +89,7 @@ pub(super) fn plan_balance(image: &MetaImage, Availability { nodes, leaderless }
 impl Batch {
     /// Keeps the first moves for which the receiving nodes have disk space. Moves that only change the preferred
     /// leader are kept once nothing is left to copy, because they assume that all copies have been made.
-    pub(super) fn limit_to_next_step(&mut self, disks: &SortedMap<NodeId, DescribeLogDirsResult>) {
+    pub(super) fn limit_to_next_step(&mut self, disks: &BTreeMap<NodeId, DescribeLogDirsResult>) {
         let copies_data = |planned: &Move| planned.added_nodes().next().is_some();
         if !self.moves.iter().any(copies_data) {
             return self.moves.truncate(limits::BALANCE_PARTITIONS_PER_COMMAND_MAX);
@@ -96,7 +97,7 @@ impl Batch {
         let sizes = largest_replica_sizes(disks);
         // A node without a disk reports -1.
         let free = |disk: &DescribeLogDirsResult| u64::try_from(disk.usable_bytes).unwrap_or(u64::MAX);
-        let mut free_bytes: SortedMap<NodeId, u64> =
+        let mut free_bytes: BTreeMap<NodeId, u64> =
             disks.iter().map(|(node, disk)| (*node, free(disk))).collect();
         for planned in std::mem::take(&mut self.moves).into_iter().filter(copies_data) {
             let Partition { topic, index, .. } = &planned.partition;
@@ -120,8 +121,8 @@ impl Batch {
     }
 }
 
-fn largest_replica_sizes(disks: &SortedMap<NodeId, DescribeLogDirsResult>) -> SortedMap<(&str, i32), u64> {
-    let mut sizes = SortedMap::new();
+fn largest_replica_sizes(disks: &BTreeMap<NodeId, DescribeLogDirsResult>) -> BTreeMap<(&str, i32), u64> {
+    let mut sizes = BTreeMap::new();
     for topic in disks.values().flat_map(|disk| &disk.topics) {
         for replica in &topic.partitions {
             let size = sizes.entry((topic.name.as_str(), replica.partition_index)).or_insert(0);
@@ -159,7 +160,7 @@ mod tests {
             vec![DescribeLogDirsTopic { name: "t".to_owned(), partitions: (0..100).map(replica).collect() }];
         let usable_bytes = limits::BALANCE_FREE_BYTES_MIN as i64 + spare_bytes;
         let mut batch = Batch { moves: moves.collect(), obstacle: None };
-        batch.limit_to_next_step(&SortedMap::from([
+        batch.limit_to_next_step(&BTreeMap::from([
             (from, DescribeLogDirsResult { topics, ..Default::default() }),
             (to, DescribeLogDirsResult { usable_bytes, ..Default::default() }),
         ]));

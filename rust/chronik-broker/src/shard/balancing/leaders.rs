@@ -5,10 +5,10 @@
 //! it is up to date. Candidates are found in the cluster view, so only the groups that change their leader are
 //! woken, a batch at a time.
 
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use chronik_replica::Host;
-use chronik_sorted::SortedMap;
 use chronik_wire::messages::elect_leaders::{ElectLeadersRequest, TopicPartitions};
 use chronik_wire::types::{NodeId, PartitionKey};
 
@@ -49,10 +49,10 @@ impl LeaderBalancer {
     }
 
     /// Returns the partitions that prefer this node and have it in their ISR, by the other node that leads them.
-    fn find_displaced_partitions(&self) -> SortedMap<NodeId, Vec<PartitionKey>> {
+    fn find_displaced_partitions(&self) -> BTreeMap<NodeId, Vec<PartitionKey>> {
         let node = &self.context.node;
         let (own, image) = (node.config.node, node.image());
-        let mut by_leader: SortedMap<NodeId, Vec<PartitionKey>> = SortedMap::new();
+        let mut by_leader: BTreeMap<NodeId, Vec<PartitionKey>> = BTreeMap::new();
         // Scrubbing moves leadership away from a corrupt replica, and the rest of that disk is suspect too.
         let has_corrupt_replicas = node.scrub.get().is_some_and(|status| status.corrupt_replicas > 0);
         if has_corrupt_replicas || !node.membership.has_caught_up() {

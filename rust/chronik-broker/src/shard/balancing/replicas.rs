@@ -4,12 +4,12 @@
 //! The balancer stores nothing. It plans from the current metadata, starts one batch of ordinary reassignments,
 //! and plans again when they are complete, so a new controller continues where the old one stopped.
 
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
 use chronik_metadata::planner::{Move, Nodes};
 use chronik_metadata::{Action, AlterReassignment, AlterReassignments, MetaImage};
-use chronik_sorted::SortedMap;
 use chronik_wire::messages::describe_log_dirs::{DescribeLogDirsRequest, DescribeLogDirsResult};
 use chronik_wire::types::{NodeId, Offset, PartitionKey};
 
@@ -30,7 +30,7 @@ pub(crate) struct ReplicaBalancer {
     peers: Rc<PeerRequests>,
     /// Since when each node has been down. It is measured only by the controller, because a node that is cut off
     /// sees all others as down.
-    down_since_ms: SortedMap<NodeId, u64>,
+    down_since_ms: BTreeMap<NodeId, u64>,
     /// The inputs of the last plan that started nothing, which is not repeated before `replan_ms`.
     idle_inputs: Option<(Offset, Availability)>,
     replan_ms: u64,
@@ -46,7 +46,7 @@ impl ReplicaBalancer {
             context,
             controller,
             peers,
-            down_since_ms: SortedMap::new(),
+            down_since_ms: BTreeMap::new(),
             idle_inputs: None,
             replan_ms: 0,
         }
@@ -124,9 +124,9 @@ impl ReplicaBalancer {
     }
 
     /// Returns the free space and the replica sizes of every node, or `None` if one does not respond.
-    async fn describe_disks(&self, nodes: &Nodes) -> Option<SortedMap<NodeId, DescribeLogDirsResult>> {
+    async fn describe_disks(&self, nodes: &Nodes) -> Option<BTreeMap<NodeId, DescribeLogDirsResult>> {
         let request = DescribeLogDirsRequest { topics: None, ..Default::default() };
-        let mut disks = SortedMap::new();
+        let mut disks = BTreeMap::new();
         for &node in nodes.keys() {
             let deadline_ms = self.context.runtime.now_ms() + limits::INTERNAL_CALL_TIMEOUT_MS;
             let mut response =

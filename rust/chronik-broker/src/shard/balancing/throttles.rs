@@ -3,11 +3,11 @@
 //! `follower.replication.throttled.rate` limits what a node receives in total, but the senders enforce it. Each
 //! takes an equal share, and counts the senders from the leaders and ISRs that all nodes announce.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use chronik_metadata::{MetaImage, Topic};
 use chronik_replica::{ThrottleRules, ThrottledReplicas};
-use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::types::{NodeId, PartitionIndex};
 
 use crate::limits;
@@ -81,7 +81,7 @@ fn parse_replicas(list: &str) -> Option<ThrottledReplicas> {
 
 /// Divides each follower rate between this node and the others that lead a throttled, lagging replica there.
 fn share_follower_rates(rules: &mut ThrottleRules, image: &MetaImage, node: &NodeState) {
-    let mut other_senders: SortedMap<NodeId, SortedSet<NodeId>> = SortedMap::new();
+    let mut other_senders: BTreeMap<NodeId, BTreeSet<NodeId>> = BTreeMap::new();
     for (topic, covered) in &rules.followers {
         let Some(topic) = image.topic_by_id(*topic) else { continue };
         node.with_cluster_view(|view| {

@@ -26,11 +26,11 @@
 //! a heartbeat, and steps 2 and 3 follow. These steps depend only on durable state, so they complete after
 //! any crash without a new request.
 
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use chronik_log::{LogError, StoredLevels};
 use chronik_mutants::{Mutant, is_injected};
-use chronik_sorted::SortedMap;
 use chronik_wire::level::Level;
 use chronik_wire::types::{DirectoryId, NodeId};
 
@@ -253,7 +253,7 @@ impl Cluster {
     /// that stopped a moment ago may be in the middle of a downgrade.
     async fn check_all_nodes_support(&self, level: Level, deadline_ms: u64) -> Result<(), RaiseError> {
         let report_count = |node| self.view.with(|view| view.level_report_count(node));
-        let initial_counts: SortedMap<NodeId, u64> =
+        let initial_counts: BTreeMap<NodeId, u64> =
             self.peers().map(|node| (node, report_count(node))).collect();
         let has_reported =
             |node| initial_counts.get(&node).is_none_or(|initial| report_count(node) > *initial);

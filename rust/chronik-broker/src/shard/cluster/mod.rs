@@ -14,11 +14,11 @@ mod rollback_recovery;
 pub(crate) mod unclean_stop;
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::Arc;
 
 use chronik_replica::DiskMonitor;
-use chronik_sorted::SortedSet;
 use chronik_wire::types::NodeId;
 
 use crate::shard::context::ShardContext;
@@ -48,7 +48,7 @@ pub(crate) struct Cluster {
     hosts: Hosts,
     runtime: Rc<dyn Runtime>,
     /// Nodes that are not known peers and whose heartbeat has already received a reply in this interval.
-    replied_unknown_peers: RefCell<SortedSet<NodeId>>,
+    replied_unknown_peers: RefCell<BTreeSet<NodeId>>,
     /// Selects the peer through which the silent peers are probed next.
     detour_attempts: Cell<usize>,
     /// Whether the task that recovers from a disk rollback is running.

@@ -9,6 +9,7 @@
 //! beyond that offset contains every change that was committed before the node started.
 
 use std::cell::Cell;
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -17,7 +18,6 @@ use chronik_metadata::{
     UNCONFIRMED_ACLS,
 };
 use chronik_mutants::{Mutant, is_injected};
-use chronik_sorted::SortedMap;
 use chronik_wire::level::Level;
 use chronik_wire::types::{DirectoryId, Offset};
 
@@ -223,7 +223,7 @@ impl Registration {
             if !self.controller.await_image(deadline_ms, is_registered).await {
                 continue;
             }
-            let no_listeners = BrokerListeners { id: config.node, endpoints: SortedMap::new() };
+            let no_listeners = BrokerListeners { id: config.node, endpoints: BTreeMap::new() };
             if self.metadata.image().listeners_of(config.node).is_none()
                 || self.controller.call(Action::NameListeners(no_listeners), deadline_ms).await.is_ok()
             {

@@ -6,6 +6,7 @@
 //! but the node is unregistered only when a caller runs [`Removal::finish`]. The removed node learns of its
 //! removal when its peers no longer accept it.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -14,7 +15,6 @@ use chronik_metadata::removal::{
     DiskUsage, PartitionList, RemovalCheck, RemovalPlan, format_nodes_with_verb,
 };
 use chronik_metadata::{Action, MetaImage};
-use chronik_sorted::SortedSet;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::{NodeId, Offset, PartitionKey};
 
@@ -64,7 +64,7 @@ pub struct RemovalProgress {
     /// cluster level 1.
     reassigned: PartitionList,
     /// Nodes that are down but are needed for the remaining steps.
-    down: SortedSet<NodeId>,
+    down: BTreeSet<NodeId>,
 }
 
 impl fmt::Display for RemovalProgress {

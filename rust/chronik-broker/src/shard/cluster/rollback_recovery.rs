@@ -27,6 +27,7 @@
 //!
 //! Replicas other than the metadata replica also wait until the node has caught up with the metadata.
 
+use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -34,7 +35,6 @@ use chronik_log::unclean_stop;
 use chronik_metadata::MetaImage;
 use chronik_mutants::{Mutant, is_injected};
 use chronik_replica::{Host, VoteFloor};
-use chronik_sorted::SortedSet;
 use chronik_wire::types::{NodeId, PartitionKey};
 use futures_util::future::join_all;
 use futures_util::{StreamExt, stream};
@@ -67,7 +67,7 @@ enum RecoveryStep {
     Wait,
     PassGate,
     /// Compare the logs of these voters.
-    CompareLogs(SortedSet<NodeId>),
+    CompareLogs(BTreeSet<NodeId>),
     /// Reinstate the replica if this is the only other voter, and has lost nothing.
     ConsultPeer(NodeId),
     Reinstate,
@@ -82,7 +82,7 @@ impl ExpectedReplica {
         if !replica.is_suspended() {
             return RecoveryStep::Done;
         }
-        let voters: SortedSet<NodeId> = replica.membership().voters.iter().map(|voter| voter.node).collect();
+        let voters: BTreeSet<NodeId> = replica.membership().voters.iter().map(|voter| voter.node).collect();
         // An unreachable voter may be a candidate that still counts a vote which this disk has forgotten.
         let are_all_live = voters.iter().all(|voter| self.live.contains(voter));
         if are_all_live && voters.len() <= 2 && self.nodes.iter().all(|node| voters.contains(node)) {
@@ -236,11 +236,7 @@ impl Cluster {
     }
 
     /// Returns `None` unless all voters respond.
-    async fn request_vote_floor(
-        &self,
-        key: PartitionKey,
-        mut voters: SortedSet<NodeId>,
-    ) -> Option<VoteFloor> {
+    async fn request_vote_floor(&self, key: PartitionKey, mut voters: BTreeSet<NodeId>) -> Option<VoteFloor> {
         // The replica may have lost membership changes too.
         if let Some(assignment) = self.metadata.image().assignment(key) {
             let is_moving = |node| assignment.adding.contains(node) || assignment.removing.contains(node);

@@ -1,6 +1,7 @@
 //! Adapts the group, transaction, share and registry coordinators to one trait, so that the broker finds and runs all
 //! four with the same code.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use chronik_coordinator::CoordinatorChange;
@@ -12,7 +13,6 @@ use chronik_coordinator::transactions::{
     TransactionCoordinator, TransactionReply, TransactionRequest, TransactionStatus, TransactionsConfig,
 };
 use chronik_metadata::MetaImage;
-use chronik_sorted::SortedSet;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::{PartitionIndex, PartitionKey};
 
@@ -212,7 +212,7 @@ impl CoordinatorKind for RegistryCoordinator {
 }
 
 fn log_rewinds(rewinds: Vec<(Arc<str>, CoordinatorRecord)>) -> Vec<CoordinatorRecord> {
-    let (groups, records): (SortedSet<_>, _) = rewinds.into_iter().unzip();
+    let (groups, records): (BTreeSet<_>, _) = rewinds.into_iter().unzip();
     for group in groups {
         tracing::warn!(?group, "the group had consumed lost records, and continues at the first new one");
     }

@@ -5,10 +5,10 @@
 //! producer's next transaction, so each has a fence (see `state/fences`). Retries for a partition stop if its leader reports
 //! a newer producer or coordinator. All retries stop when the coordinator does, and the next one requests the markers again.
 
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use chronik_coordinator::coordinator::MarkerRequest;
-use chronik_sorted::SortedMap;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::write_txn_markers::{
     WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest,
@@ -93,7 +93,7 @@ async fn try_write_markers(
     missing: &[TopicPartition],
 ) -> Vec<TopicPartition> {
     let mut done = Vec::new();
-    let mut by_leader: SortedMap<NodeId, Vec<(PartitionKey, TopicPartition)>> = SortedMap::new();
+    let mut by_leader: BTreeMap<NodeId, Vec<(PartitionKey, TopicPartition)>> = BTreeMap::new();
     let mut unknown = Vec::new();
     let image = shard.metadata.image();
     for topic_partition in missing {
@@ -154,7 +154,7 @@ fn build_write_txn_markers_request(
     marker_request: &MarkerRequest,
     partitions: &[TopicPartition],
 ) -> WriteTxnMarkersRequest {
-    let mut topics: SortedMap<&str, Vec<i32>> = SortedMap::new();
+    let mut topics: BTreeMap<&str, Vec<i32>> = BTreeMap::new();
     for (topic, partition) in partitions {
         topics.entry(topic).or_default().push(partition.0);
     }

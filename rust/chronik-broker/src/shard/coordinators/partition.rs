@@ -2,6 +2,7 @@
 //! coordinator starts from a copy of it.
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -9,7 +10,6 @@ use bytes::Bytes;
 use chronik_coordinator::coordinator::{CoordinatorRecord, CoordinatorState, OpenTransaction};
 use chronik_log::Index;
 use chronik_replica::{StateMachine, StateMachineError};
-use chronik_sorted::SortedMap;
 use chronik_wire::batch::{BatchView, ControlMarker};
 use chronik_wire::codec::DecodeErrorKind;
 use chronik_wire::types::{LeaderEpoch, Offset, PartitionKey};
@@ -39,7 +39,7 @@ pub(crate) struct CoordinatorPartition<S> {
 
 /// The coordinator partitions of one shard.
 #[derive(Debug)]
-pub(crate) struct CoordinatorPartitions<S>(RefCell<SortedMap<PartitionKey, Rc<CoordinatorPartition<S>>>>);
+pub(crate) struct CoordinatorPartitions<S>(RefCell<BTreeMap<PartitionKey, Rc<CoordinatorPartition<S>>>>);
 
 impl<S> Default for CoordinatorPartitions<S> {
     fn default() -> Self {

@@ -14,7 +14,7 @@
 //! both share a sync. The EndTxn response depends only on the decision and the markers, which are already committed.
 
 use std::cell::RefMut;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -30,7 +30,6 @@ use chronik_replica::{
     Acks, AppendError, AppendReceiver, Charge, GateError, GateErrorKind, GatePass, Host, LeaderChange,
     MemoryUse,
 };
-use chronik_sorted::SortedMap;
 use chronik_wire::batch::{BatchBuilder, BuildError};
 use chronik_wire::types::{LeaderEpoch, PartitionKey};
 use tokio::sync::{mpsc, oneshot, watch};
@@ -207,7 +206,7 @@ struct CoordinatorRunner<K: CoordinatorKind> {
     inbox: mpsc::Receiver<QueuedRequest<K>>,
     markers: mpsc::UnboundedReceiver<MarkerApplied>,
     images: watch::Receiver<Arc<MetaImage>>,
-    waiting: SortedMap<RequestId, oneshot::Sender<K::Reply>>,
+    waiting: BTreeMap<RequestId, oneshot::Sender<K::Reply>>,
     last_request_id: u64,
     /// The memory of `state_machine`.
     charge: Charge,
@@ -282,7 +281,7 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
             inbox,
             markers,
             images,
-            waiting: SortedMap::new(),
+            waiting: BTreeMap::new(),
             last_request_id: 0,
             charge: shard.config.memory.charge(K::TOPIC.memory_use(), 0),
             pending: VecDeque::new(),

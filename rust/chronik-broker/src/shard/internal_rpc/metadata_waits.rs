@@ -1,12 +1,12 @@
 //! Waits for metadata: until the local image is up to date, until it satisfies a condition, or until other nodes
 //! have applied a change.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use chronik_mutants::{Mutant, is_injected};
 use chronik_replica::GateError;
 use chronik_replica::{GateDeadline, Host};
-use chronik_sorted::SortedSet;
 use chronik_wire::types::{NodeId, Offset, PartitionIndex, PartitionKey, TopicId};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
@@ -50,14 +50,14 @@ impl ControllerClient {
         topics: &[TopicId],
         deadline_ms: u64,
     ) -> bool {
-        let mut nodes = SortedSet::from_iter(self.view.with(|view| view.live_nodes()));
+        let mut nodes = BTreeSet::from_iter(self.view.with(|view| view.live_nodes()));
         nodes.retain(|node| *node == self.config.node || self.is_following_metadata(*node));
-        let is_enough = |missing: &SortedSet<NodeId>| self.are_all_down(missing);
+        let is_enough = |missing: &BTreeSet<NodeId>| self.are_all_down(missing);
         is_enough(&self.await_nodes(nodes, (applied, topics), deadline_ms, &is_enough).await)
     }
 
     /// Whether none of `nodes` can apply metadata now. Such a node catches up when it returns.
-    pub(crate) fn are_all_down(&self, nodes: &SortedSet<NodeId>) -> bool {
+    pub(crate) fn are_all_down(&self, nodes: &BTreeSet<NodeId>) -> bool {
         !nodes.iter().any(|node| self.is_following_metadata(*node))
     }
 
@@ -72,11 +72,11 @@ impl ControllerClient {
     /// that are missing, as soon as `is_enough` accepts them or the deadline has passed.
     pub(crate) async fn await_nodes(
         &self,
-        nodes: SortedSet<NodeId>,
+        nodes: BTreeSet<NodeId>,
         (applied, topics): (Offset, &[TopicId]),
         deadline_ms: u64,
-        is_enough: &dyn Fn(&SortedSet<NodeId>) -> bool,
-    ) -> SortedSet<NodeId> {
+        is_enough: &dyn Fn(&BTreeSet<NodeId>) -> bool,
+    ) -> BTreeSet<NodeId> {
         let mut view_changes = self.view.subscribe();
         let confirm =
             async |node: NodeId| self.await_node(node, applied, topics, deadline_ms).await.then_some(node);

@@ -5,12 +5,12 @@
 //! it endlessly.
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use chronik_replica::MemoryUse;
-use chronik_sorted::SortedMap;
 use chronik_wire::api::{ApiKey, Request};
 use chronik_wire::codec::Writer;
 use chronik_wire::error_code::ErrorCode;
@@ -59,7 +59,7 @@ pub(crate) struct PeerRequests {
     /// The size of the forwarded Produce requests that are being served.
     produce_bytes: Cell<usize>,
     /// The write order of each connection of another node that has a request in progress here.
-    write_orders: RefCell<SortedMap<RemoteConnection, Weak<Mutex<()>>>>,
+    write_orders: RefCell<BTreeMap<RemoteConnection, Weak<Mutex<()>>>>,
 }
 
 impl PeerRequests {

@@ -4,13 +4,13 @@
 //! A node counts as down only if it does not respond and no responding node considers it alive. One broken
 //! link therefore does not make a live majority look lost.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 
 use chronik_metadata::MetaImage;
 use chronik_metadata::unclean_election::{RunningReplica, Survey, SurveyStatus};
 use chronik_replica::Host;
-use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::types::{NodeId, Offset, PartitionKey};
 use futures_util::future::join_all;
 
@@ -29,8 +29,8 @@ pub(crate) enum SurveySubject {
 /// The combined responses to a survey.
 pub(crate) struct SurveyResults {
     /// The nodes that this node or any responding node considers alive.
-    pub(crate) live: SortedSet<NodeId>,
-    reported: SortedMap<(PartitionKey, NodeId), SurveyStatus>,
+    pub(crate) live: BTreeSet<NodeId>,
+    reported: BTreeMap<(PartitionKey, NodeId), SurveyStatus>,
 }
 
 impl SurveyResults {
@@ -79,7 +79,7 @@ impl ReplicaQueries {
         }))
         .await;
         let live = self.view.with(|view| view.live_nodes()).into_iter().collect();
-        let mut results = SurveyResults { live, reported: SortedMap::new() };
+        let mut results = SurveyResults { live, reported: BTreeMap::new() };
         for (node, survey, keys) in responses.into_iter().flatten() {
             results.live.extend(survey.live);
             results.reported.extend(keys.into_iter().map(|key| (key, node)).zip(survey.replicas));

@@ -1,9 +1,8 @@
 //! What a node remembers of the requests that other nodes have forwarded to it.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 
 use chronik_replica::{BatchOrder, BatchStatus};
-use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::types::NodeId;
 
 use super::peer_calls::Departure;
@@ -15,11 +14,11 @@ type CallKey = (NodeId, u64);
 #[derive(Default)]
 pub(super) struct ServedCalls {
     /// The last calls, each with the departure of its reply.
-    recent: SortedMap<CallKey, Option<Departure>>,
+    recent: BTreeMap<CallKey, Option<Departure>>,
     arrival_order: VecDeque<CallKey>,
     /// The requests that are being served. Each ends by its deadline, and a sender awaits at most
     /// [`limits::PENDING_CALLS_MAX`] at a time.
-    running: SortedSet<CallKey>,
+    running: BTreeSet<CallKey>,
     /// The batches that no later one has followed yet, by id. When this has [`limits::FORWARDED_BATCHES_MAX`] of them, it
     /// replaces `older_batches`.
     batches: HashMap<u64, BatchStatus>,

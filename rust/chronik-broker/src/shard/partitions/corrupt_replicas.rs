@@ -14,12 +14,12 @@
 //! If the partition has no majority without the corrupt replica, `remedy` decides how it continues.
 
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use chronik_log::ReplicaId;
 use chronik_metadata::{Action, DamagedReplica, MetaImage};
 use chronik_replica::LogTaskReport;
-use chronik_sorted::SortedMap;
 use chronik_wire::types::{LeaderEpoch, PartitionKey};
 use futures_util::{StreamExt, stream};
 
@@ -53,7 +53,7 @@ pub(crate) struct CorruptReplicas {
     controller: Rc<ControllerClient>,
     replica_queries: Rc<ReplicaQueries>,
     peers: Rc<PeerRequests>,
-    pending: RefCell<SortedMap<PartitionKey, PendingReplacement>>,
+    pending: RefCell<BTreeMap<PartitionKey, PendingReplacement>>,
     task: SingleTask,
 }
 

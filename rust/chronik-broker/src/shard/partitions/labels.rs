@@ -1,11 +1,11 @@
 //! Keeps the label in each replica's directory up to date, so that its topic can be recovered without the metadata log
 //! (see `shard::metadata_repair`).
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use chronik_log::{Disk, LogError, label};
 use chronik_metadata::{MetaImage, TopicLabel};
-use chronik_sorted::SortedSet;
 use chronik_wire::types::{PartitionKey, TopicId};
 
 use super::Partitions;
@@ -17,7 +17,7 @@ use crate::state::hosts::Hosts;
 impl Partitions {
     /// Removes some topics from `outdated`, and writes the labels of their replicas on this shard. The caller must not
     /// remove directories meanwhile.
-    pub(super) async fn update_labels(&self, image: &MetaImage, outdated: &mut SortedSet<TopicId>) {
+    pub(super) async fn update_labels(&self, image: &MetaImage, outdated: &mut BTreeSet<TopicId>) {
         let (node, mut labels) = (self.config.node, Vec::new());
         while labels.len() < limits::LABELS_PER_TASK
             && let Some(id) = outdated.pop_first()

@@ -3,11 +3,11 @@
 //! Logs that were on the disk at startup are recovered on other threads, several at a time. The shard serves
 //! each partition as soon as its log is ready.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use chronik_metadata::{MetaImage, Topic};
 use chronik_replica::{Fence, Host, LogRecovery, RecoveredLog, ReplicaError, ReplicaSpec, TargetMember};
-use chronik_sorted::SortedMap;
 use chronik_wire::types::{NodeId, PartitionIndex};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
@@ -42,10 +42,10 @@ impl NewReplica {
 /// The replicas that are waiting for their logs to be recovered, keyed by directory.
 #[derive(Default)]
 pub(super) struct LogOpenQueue {
-    replicas: SortedMap<String, NewReplica>,
+    replicas: BTreeMap<String, NewReplica>,
     /// Recoveries that have not started, ordered by partition index so that a small topic does not wait for
     /// all partitions of a large one.
-    waiting: SortedMap<(PartitionIndex, String), LogRecovery>,
+    waiting: BTreeMap<(PartitionIndex, String), LogRecovery>,
     running: FuturesUnordered<LocalFuture<(String, Option<RecoveredLog>)>>,
 }
 

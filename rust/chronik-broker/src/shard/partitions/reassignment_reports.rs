@@ -5,11 +5,11 @@
 //! controller ignores an outdated one.
 
 use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::Arc;
 
 use chronik_metadata::{Action, ArrivedPartition};
-use chronik_sorted::SortedSet;
 use chronik_wire::types::PartitionKey;
 
 use crate::limits;
@@ -26,7 +26,7 @@ pub(crate) struct ReassignmentReports {
     hosts: Hosts,
     runtime: Rc<dyn Runtime>,
     controller: Rc<ControllerClient>,
-    pending: RefCell<SortedSet<PartitionKey>>,
+    pending: RefCell<BTreeSet<PartitionKey>>,
     task: SingleTask,
 }
 

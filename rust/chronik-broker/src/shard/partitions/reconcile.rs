@@ -10,6 +10,7 @@
 //! then, only replicas that have a directory on the disk are opened and no new replica is created, because
 //! empty replicas of a deleted topic on several nodes could elect a leader.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -17,7 +18,6 @@ use chronik_metadata::{Assignment, MetaImage, Topic};
 use chronik_replica::{
     Host, LeaderChange, MemberId, RecoveredLog, ReplicaSpec, TargetMember, TopicSettings, VoterStatus,
 };
-use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::types::{PartitionIndex, PartitionKey, TopicId};
 
 use super::Partitions;
@@ -33,21 +33,21 @@ use crate::state::local_replicas::SalvageRequest;
 /// The state that is kept between reconciliation passes to detect changes.
 #[derive(Default)]
 pub(crate) struct ReconcileState {
-    topics: SortedMap<TopicId, Arc<Topic>>,
+    topics: BTreeMap<TopicId, Arc<Topic>>,
     /// The image of the last pass. The next pass visits only the topics that differ from it.
     image: Arc<MetaImage>,
     /// Topics that the next pass visits even if they have not changed.
-    retries: SortedSet<TopicId>,
+    retries: BTreeSet<TopicId>,
     /// Topics with a local replica that failed to open with a transient error and will be retried.
-    failed_to_open: SortedSet<TopicId>,
+    failed_to_open: BTreeSet<TopicId>,
     /// The directories that existed on the disk at startup, or have been salvaged since.
-    startup_directories: SortedSet<String>,
+    startup_directories: BTreeSet<String>,
     /// Whether the image contains the registration of this incarnation.
     is_current: bool,
     /// Topics with a local replica whose creation is deferred until the image is current.
-    deferred: SortedSet<TopicId>,
+    deferred: BTreeSet<TopicId>,
     /// Topics whose directories may lack a current label.
-    unlabelled: SortedSet<TopicId>,
+    unlabelled: BTreeSet<TopicId>,
     open_queue: LogOpenQueue,
     /// The replicas that have been started or closed since the pass began or last yielded.
     changes_in_turn: usize,
@@ -196,7 +196,7 @@ impl Partitions {
         self.replicas.wake_io_layer();
     }
 
-    fn list_directories(&self) -> SortedSet<String> {
+    fn list_directories(&self) -> BTreeSet<String> {
         let directories = self.hosts.own_host().borrow().list_disk_directories().inspect_err(|error| {
             tracing::warn!(node = self.config.node.0, %error, "cannot list the partition directories");
         });
@@ -299,7 +299,7 @@ impl Partitions {
     fn remove_unassigned_replicas(&self, image: &MetaImage) {
         let own_id = self.config.node;
         let mut host = self.hosts.own_host().borrow_mut();
-        let mut unassigned: SortedMap<TopicId, Vec<PartitionKey>> = SortedMap::new();
+        let mut unassigned: BTreeMap<TopicId, Vec<PartitionKey>> = BTreeMap::new();
         for key in host.partition_keys().filter(|key| *key != PartitionKey::META) {
             let member = image.assignment(key).and_then(|assignment| assignment.member(own_id));
             let generation = host.replica(key).map(|replica| replica.member_id().generation);

@@ -4,6 +4,7 @@
 //! only when the metadata no longer assigns it to this node. The registry is consulted only for assigned
 //! replicas, so an entry that outlives its replica is harmless, and the next start removes it.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use chronik_log::{Disk, DiskFullCause, LogError, ReplicaId, ReplicaRegistry};
@@ -11,7 +12,6 @@ use chronik_metadata::MetaImage;
 use chronik_mutants::{Mutant, is_injected};
 use chronik_replica::limits::{PREALLOCATED_RESERVE_BYTES, RESERVE_RELEASE_OVERHEAD_BYTES};
 use chronik_replica::{SyncMode, VoterStatus};
-use chronik_sorted::SortedSet;
 use chronik_wire::types::PartitionKey;
 
 use super::Partitions;
@@ -25,7 +25,7 @@ impl Partitions {
     pub(super) async fn register_replicas(
         &self,
         replicas: Vec<NewReplica>,
-        startup_directories: &SortedSet<String>,
+        startup_directories: &BTreeSet<String>,
     ) -> (Vec<NewReplica>, Vec<NewReplica>) {
         let id = |replica: &NewReplica| (replica.spec.key, replica.spec.generation);
         let is_new = |replica: &NewReplica| {

@@ -7,6 +7,7 @@
 //! Nothing is decided before the node has applied the metadata up to its own registration. Only that image is
 //! known to contain every topic and assignment that existed at startup.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -16,7 +17,6 @@ use chronik_log::{
 };
 use chronik_metadata::unclean_election::SurveyStatus;
 use chronik_metadata::{Assignment, MetaImage};
-use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::types::{NodeId, PartitionKey};
 
 use super::disposal::{self, DeletionReason, Disposal, Evidence};
@@ -44,14 +44,14 @@ impl UnusedData {
 
     /// Deletes or sets aside the directories of replicas that are closed.
     pub(super) async fn dispose_of(self: &Rc<Self>, replicas: Vec<ReplicaId>) {
-        self.review(replicas, SortedSet::new()).await;
+        self.review(replicas, BTreeSet::new()).await;
         if !self.own_copies().is_empty() {
             self.task.spawn_if_idle(&*self.context.runtime, Rc::clone(self).review_until_none_is_left());
         }
     }
 
     /// Runs on another thread, because deleting hundreds of directories is slow.
-    async fn review(&self, replicas: Vec<ReplicaId>, fully_replicated: SortedSet<PartitionKey>) {
+    async fn review(&self, replicas: Vec<ReplicaId>, fully_replicated: BTreeSet<PartitionKey>) {
         let ShardContext { node, hosts, runtime } = &self.context;
         let disk = Arc::clone(hosts.own_host().borrow().disk());
         let review = Review { node: Arc::clone(node), image: node.image(), disk, fully_replicated };
@@ -83,7 +83,7 @@ impl UnusedData {
         }
     }
 
-    async fn find_fully_replicated(&self, mut keys: SortedSet<PartitionKey>) -> SortedSet<PartitionKey> {
+    async fn find_fully_replicated(&self, mut keys: BTreeSet<PartitionKey>) -> BTreeSet<PartitionKey> {
         let ShardContext { node, runtime, .. } = &self.context;
         let image = node.image();
         keys.retain(|key| image.assignment(*key).is_some_and(|known| !known.is_reassigning()));
@@ -106,12 +106,12 @@ impl UnusedData {
 /// Whether every assigned replica votes, and has applied the membership change that completed the assignment. Each
 /// of them then has all records that an earlier member has acknowledged.
 fn is_fully_replicated(assignment: &Assignment, status_at: impl Fn(NodeId) -> SurveyStatus) -> bool {
-    let members: SortedSet<_> =
+    let members: BTreeSet<_> =
         assignment.members.iter().map(|member| (member.node, member.generation)).collect();
     members.iter().all(|(node, generation)| {
         matches!(status_at(*node), SurveyStatus::Running(replica) if replica.can_vote
             && replica.generation == *generation
-            && SortedSet::from_iter(replica.voters.iter().copied()) == members)
+            && BTreeSet::from_iter(replica.voters.iter().copied()) == members)
     })
 }
 
@@ -120,12 +120,12 @@ struct Review {
     node: Arc<NodeState>,
     image: Arc<MetaImage>,
     disk: Arc<dyn Disk>,
-    fully_replicated: SortedSet<PartitionKey>,
+    fully_replicated: BTreeSet<PartitionKey>,
 }
 
 impl Review {
     fn run(self, replicas: Vec<ReplicaId>) {
-        let mut deletions = SortedMap::<DeletionReason, Vec<ReplicaId>>::new();
+        let mut deletions = BTreeMap::<DeletionReason, Vec<ReplicaId>>::new();
         for replica in replicas {
             let dir = directory_name(replica.0, replica.1);
             match self.keep_unless_deletable(replica, &dir) {

@@ -1,14 +1,14 @@
 //! Checks the records of one batch against one state of the Schema Registry. It does no I/O and can run on any
 //! thread; `schema_validator` decides which state is recent enough.
 
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::sync::{Arc, Weak};
 
 use chronik_coordinator::registry::names;
 use chronik_metadata::{SchemaValidation, SubjectNameStrategy};
 use chronik_schema::framing::{Frame, KEY_HEADER, SchemaId, VALUE_HEADER};
 use chronik_schema::{Schema, SchemaError};
-use chronik_sorted::SortedMap;
-use chronik_sorted::map::Entry;
 use chronik_wire::batch::{BatchError, BatchView, Headers, RecordStream};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::produce::BatchIndexAndErrorMessage;
@@ -63,7 +63,7 @@ impl SchemaRules {
             part,
             header,
             strategy,
-            known: SortedMap::new(),
+            known: BTreeMap::new(),
         };
         let mut keys = self.settings.key.map(|strategy| checker("key", KEY_HEADER, strategy));
         let mut values = self.settings.value.map(|strategy| checker("value", VALUE_HEADER, strategy));
@@ -122,7 +122,7 @@ struct PartChecker<'a> {
     header: &'static str,
     strategy: SubjectNameStrategy,
     /// The schemas of earlier records, so that the registry is not locked for each record.
-    known: SortedMap<SchemaId, KnownSchema>,
+    known: BTreeMap<SchemaId, KnownSchema>,
 }
 
 struct KnownSchema {

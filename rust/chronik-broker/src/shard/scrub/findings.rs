@@ -16,11 +16,11 @@
 //! defeat this, which costs availability but no data.
 
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use chronik_log::{LogError, ScrubFile, ScrubJob, unclean_stop};
 use chronik_replica::{Host, MemberId, Replica};
-use chronik_sorted::SortedMap;
 use chronik_wire::types::{NodeId, PartitionKey};
 
 use super::repair::{RepairOutcome, Repairer};
@@ -42,7 +42,7 @@ struct CorruptFile {
 /// What is known about one corrupt replica.
 #[derive(Default)]
 struct Finding {
-    files: SortedMap<ScrubFile, CorruptFile>,
+    files: BTreeMap<ScrubFile, CorruptFile>,
     /// The nodes to which the replica has transferred its leadership.
     successors: Vec<NodeId>,
     /// Whether one of Raft's reads has failed since the last attempt to resolve the finding.
@@ -55,7 +55,7 @@ pub(super) struct Findings {
     peers: Rc<PeerRequests>,
     repairer: Repairer,
     /// The number of the node's files bounds its size.
-    corrupt: RefCell<SortedMap<ScrubbedReplica, Finding>>,
+    corrupt: RefCell<BTreeMap<ScrubbedReplica, Finding>>,
     task: SingleTask,
 }
 

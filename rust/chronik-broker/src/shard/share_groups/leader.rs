@@ -6,6 +6,7 @@
 //! is read on the partition's shard. The task stops when its inbox closes, or when the share coordinator
 //! reports that a newer leader or state epoch has fenced it.
 
+use std::collections::BTreeMap;
 use std::future::pending;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -15,7 +16,6 @@ use chronik_coordinator::share::{
     LogBatchRange, ShareCall, ShareKey, SharePartition, SharePartitionState, ShareReply, ShareResponse,
 };
 use chronik_metadata::config_catalogue::AutoOffsetReset;
-use chronik_sorted::SortedMap;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::{LeaderEpoch, Offset, PartitionKey};
 use tokio::sync::{mpsc, oneshot, watch};
@@ -133,7 +133,7 @@ async fn run_leader(
         write: None,
         dead_letter_write: None,
         dead_letter_failures: 0,
-        waiting: SortedMap::new(),
+        waiting: BTreeMap::new(),
         persisted: Vec::new(),
         is_closing: false,
     };
@@ -233,7 +233,7 @@ struct ShareLeader {
     /// The number of consecutive failed writes to the dead-letter queue.
     dead_letter_failures: u64,
     /// The replies to acknowledgements, by the number of the state write that they wait for.
-    waiting: SortedMap<u64, Vec<oneshot::Sender<ErrorCode>>>,
+    waiting: BTreeMap<u64, Vec<oneshot::Sender<ErrorCode>>>,
     /// The replies to persisted acknowledgements. They wait while the dead-letter queue makes progress, because after a
     /// failover only another fetch would resume its writes.
     persisted: Vec<oneshot::Sender<ErrorCode>>,

@@ -1,10 +1,11 @@
 //! Reads whole record batches for a share-partition, and determines which of them can be delivered to
 //! consumers.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use chronik_coordinator::share::{AcquiredRange, LogBatchRange};
 use chronik_replica::{Charge, Host, Role};
-use chronik_sorted::SortedSet;
 use chronik_wire::batch::{BatchHeader, BatchView, ControlMarker, EndTransaction, assert_batches_in_range};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::{LeaderEpoch, Offset, PartitionKey};
@@ -89,9 +90,9 @@ pub(super) fn read_log(host: &mut Host, read: ShareLogRead) -> Result<ShareLogBa
 #[derive(Default)]
 struct AbortedTransactionFilter {
     /// The first offset and producer id of each aborted transaction that the scan has not reached yet.
-    upcoming: SortedSet<(Offset, i64)>,
+    upcoming: BTreeSet<(Offset, i64)>,
     /// The producers whose aborted transaction is open at the position of the scan.
-    open: SortedSet<i64>,
+    open: BTreeSet<i64>,
 }
 
 impl AbortedTransactionFilter {

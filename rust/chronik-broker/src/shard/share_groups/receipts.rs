@@ -1,9 +1,9 @@
 //! The acquisitions of forwarded fetches that have not been confirmed (see `api/share_groups/forwarding`).
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use chronik_coordinator::share::{AcquiredRange, SharePartition};
-use chronik_sorted::SortedMap;
 
 struct Acquisition {
     /// The session epoch of the fetch.
@@ -15,7 +15,7 @@ struct Acquisition {
 
 /// Has at most one acquisition for each forwarded session, because such a session has one request in flight.
 #[derive(Default)]
-pub(super) struct AwaitedReceipts(SortedMap<Arc<str>, Acquisition>);
+pub(super) struct AwaitedReceipts(BTreeMap<Arc<str>, Acquisition>);
 
 impl AwaitedReceipts {
     pub(super) fn insert(

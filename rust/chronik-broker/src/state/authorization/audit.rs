@@ -1,10 +1,10 @@
 //! Logs authorization events. Clients retry a denied request indefinitely, so repetitions are sampled. They would
 //! otherwise use up the log's rate limit, and hide the denials of other clients.
 
+use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
 use chronik_security::{AclDecision, AclRequester, Operation, Printable, ResourceType};
-use chronik_sorted::SortedMap;
 use parking_lot::Mutex;
 
 use crate::limits;
@@ -14,7 +14,7 @@ use crate::limits;
 pub(crate) struct AuditLog {
     /// The number of occurrences of each event. The key is a hash, because clients control the length of
     /// resource names.
-    counts: Mutex<SortedMap<u64, u64>>,
+    counts: Mutex<BTreeMap<u64, u64>>,
 }
 
 impl AuditLog {

@@ -1,10 +1,10 @@
 //! A node's authorizer: its settings, and a cached index of the cluster's ACLs.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use chronik_metadata::{Acl, MetaImage};
 use chronik_security::{ANONYMOUS, AclDecision, AclIndex, is_outdated_principal};
-use chronik_sorted::SortedSet;
 use parking_lot::Mutex;
 
 use crate::state::config::BrokerConfig;
@@ -13,7 +13,7 @@ use crate::state::metadata::MetadataState;
 /// The authorizer that all shards of a node share.
 pub(crate) struct Authorizer {
     is_enabled: bool,
-    super_users: SortedSet<String>,
+    super_users: BTreeSet<String>,
     /// `allow.everyone.if.no.acl.found`: whether access to a resource without any ACL is allowed.
     allow_if_no_acl_found: bool,
     /// Whether a listener has `ssl.principal.mapping.rules`.
@@ -24,7 +24,7 @@ pub(crate) struct Authorizer {
 /// An ACL index, with the set of ACLs from the metadata image that it was built from.
 #[derive(Default)]
 struct CachedAclIndex {
-    source: Arc<SortedSet<Acl>>,
+    source: Arc<BTreeSet<Acl>>,
     index: Arc<AclIndex>,
 }
 
@@ -71,7 +71,7 @@ impl Authorizer {
     }
 
     /// Returns the index of an image's ACLs. The index is cached, and rebuilt when the ACLs change.
-    fn acl_index(&self, entries: &Arc<SortedSet<Acl>>) -> Arc<AclIndex> {
+    fn acl_index(&self, entries: &Arc<BTreeSet<Acl>>) -> Arc<AclIndex> {
         let mut cached = self.cached.lock();
         if !Arc::ptr_eq(&cached.source, entries) {
             *cached = CachedAclIndex {
@@ -83,7 +83,7 @@ impl Authorizer {
     }
 
     /// Returns the principal of a DENY ACL in the spelling of release 0.1, if authorization is enabled.
-    pub(crate) fn find_outdated_denial(&self, entries: &Arc<SortedSet<Acl>>) -> Option<String> {
+    pub(crate) fn find_outdated_denial(&self, entries: &Arc<BTreeSet<Acl>>) -> Option<String> {
         let index = self.acl_index(entries);
         let mut denied = index.denied_principals().filter(|_| self.is_enabled);
         denied.find(|principal| is_outdated_principal(principal, self.has_mapping_rules)).map(str::to_owned)
@@ -91,7 +91,7 @@ impl Authorizer {
 
     /// Describes which clients the ACLs restrict, for the startup log; `None` if authorization is disabled or
     /// there are no ACLs.
-    pub(crate) fn acl_scope_summary(&self, entries: &SortedSet<Acl>) -> Option<String> {
+    pub(crate) fn acl_scope_summary(&self, entries: &BTreeSet<Acl>) -> Option<String> {
         if !self.is_enabled || entries.is_empty() {
             return None;
         }

@@ -41,8 +41,9 @@
 //! [`Bootstrap`] owns the node's identity file and does no other I/O. `membership` sends and receives the
 //! messages.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use chronik_log::{InitialMembers, LogError, NodeIdentity, StoredLevels};
-use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::level::Level;
 use chronik_wire::types::{DirectoryId, NodeId};
 
@@ -84,7 +85,7 @@ pub(crate) enum BootstrapAction {
 #[derive(Debug)]
 pub(crate) struct Bootstrap {
     node: NodeId,
-    voters: SortedSet<NodeId>,
+    voters: BTreeSet<NodeId>,
     designated: NodeId,
     incarnation: u64,
     identity: Option<NodeIdentity>,
@@ -93,11 +94,11 @@ pub(crate) struct Bootstrap {
     /// incarnation.
     new_disks: InitialMembers,
     /// The highest level that each peer in `new_disks` supports.
-    max_levels: SortedMap<NodeId, Level>,
+    max_levels: BTreeMap<NodeId, Level>,
     /// The highest level that this node supports.
     max_level: Level,
     /// The peers that have reported storing the list. Used only by the node that created it.
-    peers_with_list: SortedSet<NodeId>,
+    peers_with_list: BTreeSet<NodeId>,
 }
 
 impl Bootstrap {
@@ -117,9 +118,9 @@ impl Bootstrap {
             identity: None,
             stage: BootstrapStage::New,
             new_disks: InitialMembers::new(),
-            max_levels: SortedMap::new(),
+            max_levels: BTreeMap::new(),
             max_level,
-            peers_with_list: SortedSet::new(),
+            peers_with_list: BTreeSet::new(),
         }
     }
 
@@ -192,11 +193,11 @@ impl Bootstrap {
 
     /// Returns the nodes to send a `VoterStatusRequest` to. A node without the list also queries `others`,
     /// because the initial members may have left the cluster.
-    pub(crate) fn nodes_to_query(&self, others: SortedSet<NodeId>) -> Vec<NodeId> {
+    pub(crate) fn nodes_to_query(&self, others: BTreeSet<NodeId>) -> Vec<NodeId> {
         let mut nodes = match self.stage {
             BootstrapStage::New => &self.voters | &others,
             BootstrapStage::Initiator => &self.voters - &self.peers_with_list,
-            BootstrapStage::Member | BootstrapStage::NotMember => SortedSet::new(),
+            BootstrapStage::Member | BootstrapStage::NotMember => BTreeSet::new(),
         };
         nodes.remove(&self.node);
         nodes.into_iter().collect()
@@ -330,7 +331,7 @@ mod tests {
     #[test]
     fn bootstrap_with_all_nodes_survives_restart() {
         let (disks, [mut node1, mut node2, mut node3]) = start_three_nodes();
-        assert_eq!(node1.nodes_to_query(SortedSet::new()), [node(2), node(3)]);
+        assert_eq!(node1.nodes_to_query(BTreeSet::new()), [node(2), node(3)]);
         assert_eq!(deliver_status(&mut node1, &node2, 10), BootstrapAction::Wait);
         assert_eq!(node1.nodes_missing_disk_status(), [node(3)]);
         assert_eq!(deliver_status(&mut node1, &node3, 10), BootstrapAction::BroadcastMembers);
@@ -350,7 +351,7 @@ mod tests {
         let (_, [mut node1, node2, _]) = start_three_nodes();
         assert_eq!(deliver_status(&mut node1, &node2, 10), BootstrapAction::Wait);
         assert_eq!(deliver_status(&mut node1, &node2, 10), BootstrapAction::Wait);
-        assert!(!node1.is_initial_member() && node1.nodes_to_query(SortedSet::new()).len() == 2);
+        assert!(!node1.is_initial_member() && node1.nodes_to_query(BTreeSet::new()).len() == 2);
     }
 
     #[test]
@@ -438,7 +439,7 @@ mod tests {
         disks[0].set_quota(None);
         assert_eq!(deliver_status(&mut node1, &node3, 10), BootstrapAction::BroadcastMembers);
         // The initiator keeps querying until it knows that a majority has stored the list.
-        assert_eq!(node1.nodes_to_query(SortedSet::new()), [node(2), node(3)]);
+        assert_eq!(node1.nodes_to_query(BTreeSet::new()), [node(2), node(3)]);
         assert_eq!(deliver_status(&mut node1, &node2, 10), BootstrapAction::ResendMembers);
         deliver_status(&mut node2, &node1, 0);
         assert_eq!(deliver_status(&mut node1, &node2, 10), BootstrapAction::StartVoting);

@@ -6,8 +6,9 @@
 //! This module does no I/O. `shard::cluster::rollback` explains the protocol and does the I/O, and `chronik_log::DiskHistory`
 //! describes the stored record.
 
+use std::collections::BTreeSet;
+
 use chronik_log::{DiskEpoch, DiskHistory, Lineage};
-use chronik_sorted::SortedSet;
 use chronik_wire::types::{DirectoryId, NodeId};
 
 use crate::limits;
@@ -28,9 +29,9 @@ pub(crate) struct DiskHistoryTracker {
     /// The earliest time at which the history may be written again.
     next_store_ms: u64,
     /// Peers that have checked the stored lineage.
-    up_to_date: SortedSet<NodeId>,
+    up_to_date: BTreeSet<NodeId>,
     /// Peers that have checked any lineage announced by this incarnation.
-    responded: SortedSet<NodeId>,
+    responded: BTreeSet<NodeId>,
     /// Whether the Raft messages of each peer are held back until that peer has checked the lineage.
     requires_checks: bool,
     /// How many times this incarnation has seen evidence of a rollback.

@@ -1,12 +1,12 @@
 //! The membership state of this node, shared by all its shards: the identity and history of its disk, its
 //! cluster level, and its registration.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use chronik_log::{InitialMembers, StoredLevels};
 use chronik_metadata::MetaImage;
-use chronik_sorted::SortedSet;
 use chronik_wire::level::{Level, LevelSupport};
 use chronik_wire::types::{DirectoryId, NodeId};
 use parking_lot::Mutex;
@@ -61,10 +61,10 @@ impl NodeMembership {
     /// Returns the peers of this node according to `image`: the initial members that have not left, and all
     /// registered nodes. Until `image` contains this node's registration, its configured contacts are
     /// included too.
-    pub fn other_nodes(&self, image: &MetaImage) -> SortedSet<NodeId> {
+    pub fn other_nodes(&self, image: &MetaImage) -> BTreeSet<NodeId> {
         let config = &self.config;
         let initial_members = config.voters.iter().filter(|node| !image.is_removed_from_cluster(**node));
-        let mut others: SortedSet<NodeId> = initial_members.chain(image.brokers.keys()).copied().collect();
+        let mut others: BTreeSet<NodeId> = initial_members.chain(image.brokers.keys()).copied().collect();
         if !self.startup.is_registered_as_of(image.offset) {
             others.extend(config.contacts.iter().copied());
         }

@@ -1,10 +1,10 @@
 //! The observations over time on which this node's readiness depends. `api::health::readiness` interprets them.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use chronik_replica::Membership;
-use chronik_sorted::SortedMap;
 use chronik_wire::types::PartitionKey;
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -21,7 +21,7 @@ pub struct ReadinessState {
     quorum: Mutex<Option<Membership>>,
     is_readmission_blocked: AtomicBool,
     /// The problems that the I/O layer has found, by their kind. Each has its remedy after a semicolon.
-    io_problems: Mutex<SortedMap<&'static str, String>>,
+    io_problems: Mutex<BTreeMap<&'static str, String>>,
     is_listening: watch::Sender<bool>,
     metadata_stop: watch::Sender<Option<MetadataStop>>,
 }
@@ -58,7 +58,7 @@ impl ReadinessState {
         };
     }
 
-    pub(crate) fn io_problems(&self) -> SortedMap<&'static str, String> {
+    pub(crate) fn io_problems(&self) -> BTreeMap<&'static str, String> {
         self.io_problems.lock().clone()
     }
 

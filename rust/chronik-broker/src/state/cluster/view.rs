@@ -13,12 +13,11 @@
 //! Leadership in the view routes requests and lets replicas hibernate. The Raft group alone decides which replica
 //! may accept writes, and the read gate alone makes reads linearizable.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use chronik_mutants::{Mutant, is_injected};
 use chronik_replica::{AnnouncedLeader, LeaderChange, LiveNodes};
-use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::types::{LeaderEpoch, NodeId, PartitionKey};
 
 use crate::limits;
@@ -108,14 +107,14 @@ pub struct HeartbeatOutcome {
 pub struct ClusterView {
     node: NodeId,
     live: Arc<LiveNodes>,
-    peers: SortedMap<NodeId, PeerState>,
-    detours: SortedMap<NodeId, Detour>,
+    peers: BTreeMap<NodeId, PeerState>,
+    detours: BTreeMap<NodeId, Detour>,
     leaders: HashMap<PartitionKey, Leadership>,
     /// The partitions that this node leads. `own_version` counts the changes to this map.
-    led_locally: SortedMap<PartitionKey, LeaderChange>,
+    led_locally: BTreeMap<PartitionKey, LeaderChange>,
     own_version: u64,
     /// The partitions whose leadership has changed since [`ClusterView::take_changed_partitions`].
-    changed: SortedSet<PartitionKey>,
+    changed: BTreeSet<PartitionKey>,
 }
 
 impl ClusterView {
@@ -132,11 +131,11 @@ impl ClusterView {
             node,
             live,
             peers,
-            detours: SortedMap::new(),
+            detours: BTreeMap::new(),
             leaders: HashMap::new(),
-            led_locally: SortedMap::new(),
+            led_locally: BTreeMap::new(),
             own_version: 0,
-            changed: SortedSet::new(),
+            changed: BTreeSet::new(),
         }
     }
 
@@ -260,7 +259,7 @@ impl ClusterView {
     }
 
     /// Returns the relay of each peer to which there is a detour.
-    pub(crate) fn detours(&self) -> SortedMap<NodeId, NodeId> {
+    pub(crate) fn detours(&self) -> BTreeMap<NodeId, NodeId> {
         self.detours.iter().map(|(peer, detour)| (*peer, detour.via)).collect()
     }
 
@@ -453,7 +452,7 @@ impl ClusterView {
     }
 
     /// Takes the partitions whose leader, epoch or ISR has changed since the last call.
-    pub(crate) fn take_changed_partitions(&mut self) -> SortedSet<PartitionKey> {
+    pub(crate) fn take_changed_partitions(&mut self) -> BTreeSet<PartitionKey> {
         std::mem::take(&mut self.changed)
     }
 
@@ -475,7 +474,7 @@ impl ClusterView {
     }
 
     fn withdraw_unlisted(&mut self, peer: NodeId, listed: &[LeaderChange]) {
-        let listed: SortedSet<PartitionKey> = listed.iter().map(|change| change.key).collect();
+        let listed: BTreeSet<PartitionKey> = listed.iter().map(|change| change.key).collect();
         for (key, known) in &mut self.leaders {
             if !listed.contains(key) && known.withdraw(peer) {
                 self.changed.insert(*key);

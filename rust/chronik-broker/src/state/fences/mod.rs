@@ -52,12 +52,12 @@ pub(crate) mod requester;
 pub(crate) mod subject;
 mod table;
 
+use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use chronik_replica::{Host, LeaderChange, Term};
-use chronik_sorted::SortedMap;
 use chronik_wire::types::{LeaderEpoch, NodeId, PartitionKey};
 use parking_lot::{Mutex, RwLock};
 
@@ -83,7 +83,7 @@ pub(crate) struct Fences {
     tick: AtomicU64,
     table: Mutex<FenceTable>,
     /// Has one entry for each node that has connected. Connections keep earlier versions of the map.
-    peer_times: RwLock<Arc<SortedMap<NodeId, LogicalTime>>>,
+    peer_times: RwLock<Arc<BTreeMap<NodeId, LogicalTime>>>,
 }
 
 impl Fences {

@@ -5,11 +5,11 @@
 //! If so, these become the times in the fences of its requests. After a close they no longer advance, so the remaining
 //! requests still run, unless a later request has changed their subject first.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use chronik_mutants::{Mutant, is_injected};
-use chronik_sorted::SortedMap;
 use chronik_wire::types::NodeId;
 use parking_lot::Mutex;
 
@@ -50,7 +50,7 @@ pub(crate) struct ClientPresence {
 #[derive(Debug, Clone, Default)]
 pub(super) struct KnownTimes {
     pub(super) own: u64,
-    pub(super) peers: Arc<SortedMap<NodeId, LogicalTime>>,
+    pub(super) peers: Arc<BTreeMap<NodeId, LogicalTime>>,
 }
 
 /// One call from another node.
@@ -211,7 +211,7 @@ impl Requester {
         }
     }
 
-    pub(super) fn peer_times(&self) -> Option<Arc<SortedMap<NodeId, LogicalTime>>> {
+    pub(super) fn peer_times(&self) -> Option<Arc<BTreeMap<NodeId, LogicalTime>>> {
         Some(self.known_times()?.peers)
     }
 

@@ -1,12 +1,12 @@
 //! A node's RPC endpoint, shared by all its shards. It holds the outgoing messages and the pending calls, and
 //! allocates command ids.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use chronik_metadata::CommandId;
 use chronik_replica::ReachedLimits;
-use chronik_sorted::SortedMap;
 use chronik_wire::types::NodeId;
 use parking_lot::Mutex;
 
@@ -21,7 +21,7 @@ pub struct NodeRpc {
     incarnation: u64,
     outbox: Mutex<Vec<(NodeId, NodeMessage)>>,
     /// The relay of each peer whose link is cut (see `shard::cluster::detours`).
-    detours: Mutex<SortedMap<NodeId, NodeId>>,
+    detours: Mutex<BTreeMap<NodeId, NodeId>>,
     wake: Arc<dyn Fn() + Send + Sync>,
     pub(crate) calls: Arc<PendingCalls>,
     /// Makes the calls of all shards leave in the order of their ids, which are the sequence numbers of their fences.
@@ -79,7 +79,7 @@ impl NodeRpc {
         self.enqueue(via, NodeMessage::Relayed { from: self.node, to, message });
     }
 
-    pub(crate) fn set_detours(&self, detours: SortedMap<NodeId, NodeId>) {
+    pub(crate) fn set_detours(&self, detours: BTreeMap<NodeId, NodeId>) {
         *self.detours.lock() = detours;
     }
 

@@ -6,10 +6,10 @@
 
 mod table;
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::RangeInclusive;
 
-use chronik_sorted::SortedMap;
 use chronik_wire::api::ApiKey;
 
 /// A release of Apache Kafka, as its major and minor version.
@@ -21,7 +21,7 @@ impl Release {
     pub(crate) const LATEST: Release = Release(4, 4);
 
     /// Returns the release that a broker's configuration selects. The catalogue has validated the value.
-    pub(crate) fn from_config(config: &SortedMap<String, String>) -> Release {
+    pub(crate) fn from_config(config: &BTreeMap<String, String>) -> Release {
         config.get("chronik.kafka.version").and_then(|text| Release::parse(text)).unwrap_or(Release::LATEST)
     }
 

@@ -1,10 +1,10 @@
 //! A cache of parsed schemas, which is bounded by their memory and evicts the least recently used.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
 use chronik_coordinator::registry::Definition;
 use chronik_schema::Schema;
-use chronik_sorted::SortedMap;
 
 use super::source::SchemaSource;
 use crate::limits;
@@ -47,8 +47,8 @@ impl CacheEntry {
 
 #[derive(Default)]
 pub(super) struct ParsedSchemas {
-    entries: SortedMap<CacheKey, CacheEntry>,
-    by_last_use: SortedMap<u64, CacheKey>,
+    entries: BTreeMap<CacheKey, CacheEntry>,
+    by_last_use: BTreeMap<u64, CacheKey>,
     uses: u64,
     bytes: usize,
     bytes_max: usize,

@@ -5,9 +5,9 @@
 //! are released without waiting for their locks to expire. A member that replaces its session by opening a
 //! new one keeps its acquired records.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::share_fetch::ShareFetchRequest;
 use chronik_wire::types::{NodeId, TopicId};
@@ -38,7 +38,7 @@ struct Session {
     number: u64,
     /// The session epoch that the next request must carry.
     epoch: i32,
-    partitions: SortedSet<SessionPartition>,
+    partitions: BTreeSet<SessionPartition>,
     /// Changes with each request, and closes with the session.
     activity: watch::Sender<()>,
     forwarding: Forwarding,
@@ -47,7 +47,7 @@ struct Session {
 /// The state of a member on the pinned address (see `api/share_groups/forwarding`).
 #[derive(Debug, Default)]
 pub(crate) struct Forwarding {
-    pub(crate) sessions: SortedMap<NodeId, ForwardedSession>,
+    pub(crate) sessions: BTreeMap<NodeId, ForwardedSession>,
     /// The node that last returned records or an error. The next request begins with the node after it.
     pub(crate) last_source: Option<NodeId>,
     /// How often the size of a forwarded fetch is halved, because earlier ones have failed.
@@ -71,7 +71,7 @@ pub(crate) fn next_epoch(epoch: i32) -> i32 {
 /// The share sessions of one node, by group id and member id.
 #[derive(Debug, Default)]
 pub(super) struct ShareSessions {
-    sessions: SortedMap<(Arc<str>, Arc<str>), Session>,
+    sessions: BTreeMap<(Arc<str>, Arc<str>), Session>,
     last_number: u64,
 }
 

@@ -1,9 +1,9 @@
 //! The node-wide table of share-partition leaders and share sessions, which all shards use.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use chronik_sorted::SortedMap;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::share_fetch::ShareFetchRequest;
 use chronik_wire::types::{LeaderEpoch, PartitionIndex, PartitionKey, TopicId};
@@ -32,7 +32,7 @@ type SharePartitionKey = (Arc<str>, PartitionKey);
 #[derive(Default)]
 pub(crate) struct ShareTable {
     sessions: Mutex<ShareSessions>,
-    handles: Mutex<SortedMap<SharePartitionKey, ShareHandle>>,
+    handles: Mutex<BTreeMap<SharePartitionKey, ShareHandle>>,
     last_number: AtomicU64,
 }
 

@@ -1,12 +1,11 @@
 //! The bounded buffer that holds the newest events of a cluster.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use chronik_coordinator::CoordinatorChange;
 use chronik_metadata::MetaImage;
 use chronik_replica::LeaderChange;
-use chronik_sorted::SortedMap;
 use chronik_wire::types::{NodeId, PartitionKey};
 use parking_lot::Mutex;
 
@@ -39,7 +38,7 @@ struct Events {
     requests: Requests,
     /// The evicted events that were still in effect before the oldest retained one: each node's status
     /// (without a partition in the key), and its leadership of each partition.
-    baseline: SortedMap<(NodeId, Option<PartitionKey>), Event>,
+    baseline: BTreeMap<(NodeId, Option<PartitionKey>), Event>,
     changes_left_out: u64,
 }
 

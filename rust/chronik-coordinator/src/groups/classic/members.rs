@@ -1,18 +1,18 @@
 //! The member table of a classic group: member ids and instance ids, the group leader, and protocol
 //! selection.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use chronik_sorted::SortedMap;
 use chronik_wire::error_code::ErrorCode;
 
 use super::ClassicMember;
 
 #[derive(Debug, Default)]
 pub(crate) struct Members {
-    by_id: SortedMap<Arc<str>, ClassicMember>,
+    by_id: BTreeMap<Arc<str>, ClassicMember>,
     /// The member ids of static members, by instance id.
-    instances: SortedMap<String, Arc<str>>,
+    instances: BTreeMap<String, Arc<str>>,
     leader: Option<Arc<str>>,
 }
 
@@ -37,7 +37,7 @@ impl Members {
     }
 
     /// Returns all members by member id.
-    pub(crate) fn all(&self) -> &SortedMap<Arc<str>, ClassicMember> {
+    pub(crate) fn all(&self) -> &BTreeMap<Arc<str>, ClassicMember> {
         &self.by_id
     }
 

@@ -22,10 +22,10 @@ mod members;
 mod rebalance;
 mod sync;
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use chronik_mutants::{Mutant, is_injected};
-use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::group_records::{GroupMetadataMember, GroupMetadataValue};
 
@@ -80,9 +80,9 @@ pub(crate) struct ClassicGroup {
     protocol: Option<String>,
     members: Members,
     /// Member ids that were returned with MEMBER_ID_REQUIRED and have not been used to join yet.
-    pending: SortedSet<Arc<str>>,
+    pending: BTreeSet<Arc<str>>,
     /// Members of this generation that have not sent SyncGroup yet.
-    unsynced: SortedSet<Arc<str>>,
+    unsynced: BTreeSet<Arc<str>>,
     /// During the initial rebalance of an empty group, how much longer the join phase may be extended to wait
     /// for more members. `None` at other times.
     initial_delay_left_ms: Option<i64>,
@@ -101,8 +101,8 @@ impl ClassicGroup {
             protocol_type: None,
             protocol: None,
             members: Members::default(),
-            pending: SortedSet::new(),
-            unsynced: SortedSet::new(),
+            pending: BTreeSet::new(),
+            unsynced: BTreeSet::new(),
             initial_delay_left_ms: None,
             new_member_added: false,
         }
@@ -131,7 +131,7 @@ impl ClassicGroup {
     pub(crate) fn from_members(
         name: Arc<str>,
         generation: i32,
-        members: SortedMap<Arc<str>, ClassicMember>,
+        members: BTreeMap<Arc<str>, ClassicMember>,
         wall_ms: i64,
     ) -> ClassicGroup {
         let mut group = ClassicGroup::new(name, wall_ms);
@@ -194,7 +194,7 @@ impl ClassicGroup {
         self.protocol.as_deref()
     }
 
-    pub(crate) fn members(&self) -> &SortedMap<Arc<str>, ClassicMember> {
+    pub(crate) fn members(&self) -> &BTreeMap<Arc<str>, ClassicMember> {
         self.members.all()
     }
 
@@ -233,15 +233,15 @@ impl ClassicGroup {
 
     /// Returns the topics that the members subscribe to; `None` if they are not consumers, no protocol is
     /// selected, or a subscription does not decode.
-    pub(crate) fn subscribed_topics(&self) -> Option<SortedSet<String>> {
+    pub(crate) fn subscribed_topics(&self) -> Option<BTreeSet<String>> {
         if !self.has_consumer_protocol_type() {
             return None;
         }
         if self.members.is_empty() {
-            return Some(SortedSet::new());
+            return Some(BTreeSet::new());
         }
         let protocol = self.protocol.as_deref()?;
-        let mut topics = SortedSet::new();
+        let mut topics = BTreeSet::new();
         for member in self.members.all().values() {
             let subscription = consumer_protocol::decode_subscription(&member.metadata(protocol))?;
             topics.extend(subscription.topics);
@@ -250,7 +250,7 @@ impl ClassicGroup {
     }
 
     /// Returns the topics in the preferred protocol of each consumer, which are known before a protocol is selected.
-    pub(crate) fn offered_topics(&self) -> SortedSet<String> {
+    pub(crate) fn offered_topics(&self) -> BTreeSet<String> {
         let consumers = self.members.all().values().filter(|_| self.has_consumer_protocol_type());
         let preferred = consumers.filter_map(|member| member.protocols.first());
         preferred.filter_map(|(_, metadata)| consumer_protocol::decode_topics(metadata)).flatten().collect()

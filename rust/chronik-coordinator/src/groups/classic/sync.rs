@@ -4,10 +4,10 @@
 //! requests are parked until then. No member receives its assignment before the group's record is committed.
 //! A member that sends nothing for its session timeout is removed, unless it has a parked request.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use chronik_sorted::SortedMap;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::{HeartbeatRequest, SyncGroupRequest, SyncGroupResponse};
 
@@ -69,7 +69,7 @@ impl ClassicGroup {
     }
 
     fn store_assignments(&mut self, ctx: &mut Context<'_>, request: SyncGroupRequest) {
-        let mut assignments: SortedMap<String, Bytes> =
+        let mut assignments: BTreeMap<String, Bytes> =
             request.assignments.into_iter().map(|entry| (entry.member_id, entry.assignment)).collect();
         for (id, member) in self.members.all_mut() {
             // A slice would keep the connection's read buffer alive.

@@ -1,9 +1,9 @@
 //! ConsumerGroupDescribe, for one group.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use chronik_metadata::MetaImage;
-use chronik_sorted::SortedSet;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::consumer_group_describe::{
     Assignment, DescribedGroup, Member as DescribedMember, TopicPartitions,
@@ -78,7 +78,7 @@ fn describe_member(
 /// Converts partitions to the response format, which includes topic names. Partitions of deleted topics are
 /// omitted.
 fn describe_assignment(image: &MetaImage, partitions: &Partitions) -> Assignment {
-    let list = |(topic_id, partitions): (TopicId, &SortedSet<i32>)| {
+    let list = |(topic_id, partitions): (TopicId, &BTreeSet<i32>)| {
         image.topic_by_id(topic_id).map(|topic| TopicPartitions {
             topic_id,
             topic_name: topic.name.to_string(),

@@ -1,10 +1,10 @@
 //! Read-only queries on a consumer group (KIP-848): its state, its subscriptions, and who may commit or fetch
 //! offsets.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use chronik_mutants::{Mutant, is_injected};
-use chronik_sorted::SortedSet;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::TopicId;
 
@@ -29,7 +29,7 @@ impl ConsumerGroup {
     }
 
     /// Returns the topics that a member subscribes to, by name or by pattern.
-    pub(crate) fn member_subscribed_topics<'a>(&'a self, member: &'a Member) -> SortedSet<&'a str> {
+    pub(crate) fn member_subscribed_topics<'a>(&'a self, member: &'a Member) -> BTreeSet<&'a str> {
         let metadata = &member.metadata;
         let named = metadata.subscribed_topic_names.iter().map(String::as_str);
         let pattern = metadata.subscribed_topic_regex.as_deref().and_then(|regex| self.patterns.get(regex));
@@ -38,7 +38,7 @@ impl ConsumerGroup {
     }
 
     /// Returns the topics that at least one member subscribes to.
-    pub(crate) fn subscribed_topics(&self) -> SortedSet<&str> {
+    pub(crate) fn subscribed_topics(&self) -> BTreeSet<&str> {
         self.members.values().flat_map(|member| self.member_subscribed_topics(member)).collect()
     }
 

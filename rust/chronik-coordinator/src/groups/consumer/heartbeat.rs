@@ -8,9 +8,9 @@
 //!
 //! Version 1 adds regex subscriptions and client-generated member ids (KIP-1082).
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use chronik_sorted::SortedSet;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::consumer_group_heartbeat::{Assignment, TopicPartitions};
 use chronik_wire::messages::group_records::ConsumerGroupMemberMetadataValue;
@@ -308,7 +308,7 @@ fn updated_metadata(
 }
 
 fn response_assignment(member: &Member) -> Assignment {
-    let list = |(topic_id, partitions): (_, &SortedSet<i32>)| TopicPartitions {
+    let list = |(topic_id, partitions): (_, &BTreeSet<i32>)| TopicPartitions {
         topic_id,
         partitions: partitions.iter().copied().collect(),
     };

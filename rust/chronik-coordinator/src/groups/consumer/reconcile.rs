@@ -6,9 +6,9 @@
 //! other member owns. It receives the rest once their owners have revoked them. As a result, a partition
 //! never has two owners.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use chronik_sorted::SortedSet;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::TopicId;
 
@@ -38,7 +38,7 @@ pub(super) fn reconcile_member(
     group: &ConsumerGroup,
     id: &Arc<str>,
     member: &Member,
-    subscribed: &SortedSet<TopicId>,
+    subscribed: &BTreeSet<TopicId>,
     owned: Option<&Partitions>,
 ) -> Result<Member, ErrorCode> {
     let reconciler = Reconciler { group, id, member, subscribed, owned };
@@ -75,7 +75,7 @@ struct Reconciler<'a> {
     group: &'a ConsumerGroup,
     id: &'a Arc<str>,
     member: &'a Member,
-    subscribed: &'a SortedSet<TopicId>,
+    subscribed: &'a BTreeSet<TopicId>,
     owned: Option<&'a Partitions>,
 }
 

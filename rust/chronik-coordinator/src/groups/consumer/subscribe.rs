@@ -6,10 +6,10 @@
 //! learns those from each member's next heartbeat. Until then, the member keeps the topics of its target assignment
 //! and gets no others.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use chronik_metadata::{MetaImage, Topic};
-use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::types::TopicId;
 
 use crate::groups::context::Context;
@@ -74,11 +74,11 @@ pub(super) fn has_all_filters(ctx: &Context<'_>, group: &str) -> bool {
 /// Returns whether any pattern is new or matches different topics than before.
 pub(super) fn resolve_patterns(ctx: &mut Context<'_>, group: &Arc<str>) -> bool {
     let Some(consumer) = ctx.state.consumer_group(group) else { return false };
-    let mut used: SortedMap<&str, Vec<Option<&TopicFilter>>> = SortedMap::new();
+    let mut used: BTreeMap<&str, Vec<Option<&TopicFilter>>> = BTreeMap::new();
     for (id, text) in pattern_members(consumer) {
         used.entry(text).or_default().push(pattern_filter(ctx, group, id));
     }
-    let mut changes: SortedMap<Arc<str>, Option<ResolvedPattern>> = SortedMap::new();
+    let mut changes: BTreeMap<Arc<str>, Option<ResolvedPattern>> = BTreeMap::new();
     for (text, filters) in &used {
         let known = consumer.patterns.get(*text);
         let is_visible = |name: &str| {
@@ -122,11 +122,11 @@ fn resolve_pattern(ctx: &Context<'_>, text: &str, is_visible: impl Fn(&str) -> b
 }
 
 /// Returns the ids of the existing topics that may be assigned to a member.
-pub(super) fn subscribed_topic_ids(ctx: &Context<'_>, group: &str, id: &str) -> SortedSet<TopicId> {
-    let Some(consumer) = ctx.state.consumer_group(group) else { return SortedSet::new() };
-    let Some(member) = consumer.members.get(id) else { return SortedSet::new() };
+pub(super) fn subscribed_topic_ids(ctx: &Context<'_>, group: &str, id: &str) -> BTreeSet<TopicId> {
+    let Some(consumer) = ctx.state.consumer_group(group) else { return BTreeSet::new() };
+    let Some(member) = consumer.members.get(id) else { return BTreeSet::new() };
     let filter = pattern_filter(ctx, group, id);
-    let targeted: SortedSet<TopicId> = target_topic_ids(consumer, id).collect();
+    let targeted: BTreeSet<TopicId> = target_topic_ids(consumer, id).collect();
     let is_visible = |topic: &Topic| match filter {
         Some(filter) => filter.allows(&topic.name),
         None => targeted.contains(&topic.id),

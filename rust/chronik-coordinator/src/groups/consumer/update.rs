@@ -1,9 +1,9 @@
 //! Applies a member's request to its consumer group: bumps the group epoch if a subscription or topic has
 //! changed, computes the target assignment for the new epoch, and advances the member towards its target.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use chronik_sorted::SortedMap;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::group_records::{
     ConsumerGroupMemberMetadataValue, ConsumerGroupMetadataValue, ConsumerGroupTargetAssignmentMemberValue,
@@ -165,7 +165,7 @@ pub(crate) fn target_assignment_value(target: &Partitions) -> ConsumerGroupTarge
 
 /// Returns the assignor that most members request, or the first of `assignors` if no member requests one.
 pub(super) fn most_requested_assignor(consumer: &ConsumerGroup, assignors: &[String]) -> String {
-    let mut votes: SortedMap<&str, usize> = SortedMap::new();
+    let mut votes: BTreeMap<&str, usize> = BTreeMap::new();
     for member in consumer.members.values() {
         if let Some(name) = &member.metadata.server_assignor {
             *votes.entry(name).or_default() += 1;

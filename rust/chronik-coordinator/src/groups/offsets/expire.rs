@@ -5,9 +5,8 @@
 //! the commit. An offset does not expire while an open transaction has an offset for the same partition. A
 //! group with neither members nor offsets is deleted too, unless it is a share group.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
-
-use chronik_sorted::SortedSet;
 
 use crate::groups::classic::{ClassicGroup, ClassicState};
 use crate::groups::config::GroupsConfig;
@@ -23,7 +22,7 @@ enum RetentionRule {
     EmptySince(i64),
     /// The members subscribe to these topics, whose offsets are kept. For other topics, retention starts at
     /// the commit.
-    KeepSubscribed(SortedSet<String>),
+    KeepSubscribed(BTreeSet<String>),
     /// No offset expires: the classic group is rebalancing or its subscriptions are unknown, or the group is
     /// a share group.
     KeepAll,

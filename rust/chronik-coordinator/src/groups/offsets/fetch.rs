@@ -5,11 +5,11 @@
 //! UNSTABLE_OFFSET_COMMIT (KIP-447). An offset is tied to a topic id, so a topic that is deleted and
 //! recreated starts without offsets.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use chronik_metadata::MetaImage;
 use chronik_mutants::{Mutant, is_injected};
-use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::offset_fetch::{
     OffsetFetchRequestGroup, OffsetFetchResponseGroup, OffsetFetchResponsePartitions,
@@ -74,7 +74,7 @@ struct OffsetReader<'a> {
 
 impl OffsetReader<'_> {
     fn fetch_all_topics(&mut self) -> Vec<OffsetFetchResponseTopics> {
-        let mut by_topic: SortedMap<&Arc<str>, SortedSet<i32>> = SortedMap::new();
+        let mut by_topic: BTreeMap<&Arc<str>, BTreeSet<i32>> = BTreeMap::new();
         let offsets = self.offsets;
         for ((topic, partition), offset) in offsets.committed() {
             if self.matches_topic_id(topic, TopicId::ZERO, offset) {
@@ -88,7 +88,7 @@ impl OffsetReader<'_> {
                 by_topic.entry(topic).or_default().insert(*partition);
             }
         }
-        let fetch_topic = |(name, partitions): (&Arc<str>, SortedSet<i32>)| OffsetFetchResponseTopics {
+        let fetch_topic = |(name, partitions): (&Arc<str>, BTreeSet<i32>)| OffsetFetchResponseTopics {
             name: name.to_string(),
             topic_id: TopicId::ZERO,
             partitions: partitions

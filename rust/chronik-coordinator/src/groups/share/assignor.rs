@@ -6,9 +6,9 @@
 //! assignor is sticky: a member keeps its previous partitions as far as the balance allows. If the members
 //! have different subscriptions, each topic is distributed separately among its subscribers.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::types::TopicId;
 
 use crate::groups::partitions::Partitions;
@@ -20,25 +20,25 @@ pub(crate) const NAME: &str = "simple";
 #[derive(Debug, Default)]
 pub(crate) struct MemberSubscription {
     /// The topics that the member subscribes to.
-    pub(crate) topics: SortedSet<TopicId>,
+    pub(crate) topics: BTreeSet<TopicId>,
     /// The member's previous target assignment; empty for a new member.
     pub(crate) previous_target: Partitions,
 }
 
 /// Computes the target assignment of every member from the `assignable` partitions.
 pub(crate) fn assign(
-    member_subscriptions: &SortedMap<Arc<str>, MemberSubscription>,
+    member_subscriptions: &BTreeMap<Arc<str>, MemberSubscription>,
     assignable: &Partitions,
-) -> SortedMap<Arc<str>, Partitions> {
-    let mut targets: SortedMap<Arc<str>, Partitions> =
+) -> BTreeMap<Arc<str>, Partitions> {
+    let mut targets: BTreeMap<Arc<str>, Partitions> =
         member_subscriptions.keys().map(|id| (id.clone(), Partitions::default())).collect();
-    let subscriptions: SortedSet<&SortedSet<TopicId>> =
+    let subscriptions: BTreeSet<&BTreeSet<TopicId>> =
         member_subscriptions.values().map(|subscription| &subscription.topics).collect();
     let partition_sets: Vec<Partitions> = if subscriptions.len() <= 1 {
         let is_subscribed = |topic: TopicId| subscriptions.iter().all(|topics| topics.contains(&topic));
         vec![assignable.filtered(|topic, _| is_subscribed(*topic))]
     } else {
-        let topic_partitions = |(topic, partitions): (TopicId, &SortedSet<i32>)| {
+        let topic_partitions = |(topic, partitions): (TopicId, &BTreeSet<i32>)| {
             partitions.iter().map(|partition| (topic, *partition)).collect()
         };
         assignable.iter_by_topic().map(topic_partitions).collect()
@@ -65,10 +65,10 @@ pub(crate) fn assign(
 fn distribute_partitions(
     members: &[(&Arc<str>, &Partitions)],
     partitions: &Partitions,
-) -> SortedMap<Arc<str>, Partitions> {
+) -> BTreeMap<Arc<str>, Partitions> {
     let (member_count, partition_count) = (members.len(), partitions.len());
     if member_count == 0 || partition_count == 0 {
-        return SortedMap::new();
+        return BTreeMap::new();
     }
     let members_per_partition = member_count.div_ceil(partition_count);
     let slot_count = members_per_partition * partition_count;
@@ -77,7 +77,7 @@ fn distribute_partitions(
     };
     // First pass: members retain their previous partitions up to their quota. The second pass fills the
     // quotas with the least shared partitions.
-    let mut reader_counts: SortedMap<(TopicId, i32), usize> = partitions.iter().map(|key| (key, 0)).collect();
+    let mut reader_counts: BTreeMap<(TopicId, i32), usize> = partitions.iter().map(|key| (key, 0)).collect();
     let mut retained_by_member: Vec<Partitions> = Vec::with_capacity(member_count);
     for (index, (_, previous_target)) in members.iter().enumerate() {
         let mut retained = Partitions::default();
@@ -92,12 +92,12 @@ fn distribute_partitions(
         }
         retained_by_member.push(retained);
     }
-    let mut least_shared: SortedSet<(usize, TopicId, i32)> = reader_counts
+    let mut least_shared: BTreeSet<(usize, TopicId, i32)> = reader_counts
         .into_iter()
         .map(|((topic, partition), count)| (count, topic, partition))
         .filter(|(count, _, _)| *count < members_per_partition)
         .collect();
-    let mut targets = SortedMap::new();
+    let mut targets = BTreeMap::new();
     for (index, ((id, _), mut target)) in members.iter().zip(retained_by_member).enumerate() {
         while target.len() < quota(index) {
             let next = least_shared.iter().find(|(_, topic, partition)| !target.contains(topic, *partition));
@@ -138,7 +138,7 @@ mod tests {
         member_subscriptions: &[(&str, MemberSubscription)],
         assignable: &Partitions,
     ) -> Vec<usize> {
-        let member_subscriptions: SortedMap<Arc<str>, MemberSubscription> = member_subscriptions
+        let member_subscriptions: BTreeMap<Arc<str>, MemberSubscription> = member_subscriptions
             .iter()
             .map(|(id, subscription)| {
                 let subscription = MemberSubscription {
@@ -189,7 +189,7 @@ mod tests {
                 .zip(&counts)
                 .flat_map(|(topic, count)| (0..*count).map(move |partition| (TopicId(topic), partition)))
                 .collect();
-            let mut member_subscriptions: SortedMap<Arc<str>, MemberSubscription> = SortedMap::new();
+            let mut member_subscriptions: BTreeMap<Arc<str>, MemberSubscription> = BTreeMap::new();
             for (index, (topics, previous_target)) in members.iter().enumerate() {
                 let topics: Vec<u128> = topics.iter().copied().collect();
                 member_subscriptions.insert(Arc::from(format!("m{index}")), subscription(&topics, previous_target));

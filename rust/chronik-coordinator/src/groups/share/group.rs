@@ -1,9 +1,9 @@
 //! Read-only queries on a share group and its members.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use chronik_metadata::MetaImage;
-use chronik_sorted::SortedSet;
 use chronik_wire::types::TopicId;
 
 use super::record::ShareGroupRecord;
@@ -17,7 +17,7 @@ impl ShareGroup {
     }
 
     /// Returns the names of the topics that at least one member subscribes to.
-    pub(crate) fn subscribed_topics(&self) -> SortedSet<&str> {
+    pub(crate) fn subscribed_topics(&self) -> BTreeSet<&str> {
         let names = self.members.values().flat_map(|member| &member.metadata.subscribed_topic_names);
         names.map(String::as_str).collect()
     }
@@ -44,7 +44,7 @@ impl ShareGroup {
         let mut missing = NamedPartitions::new();
         for topic in self.subscribed_topics().into_iter().filter_map(|name| image.topic(name)) {
             let count = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
-            let partitions: SortedSet<i32> = (0..count)
+            let partitions: BTreeSet<i32> = (0..count)
                 .filter(|partition| {
                     !is_listed(&self.initialized, topic.id, *partition)
                         && !is_listed(in_progress, topic.id, *partition)
@@ -79,7 +79,7 @@ impl ShareGroup {
 
 impl ShareMember {
     /// Returns the IDs of the subscribed topics that exist.
-    pub(crate) fn subscribed_topic_ids(&self, image: &MetaImage) -> SortedSet<TopicId> {
+    pub(crate) fn subscribed_topic_ids(&self, image: &MetaImage) -> BTreeSet<TopicId> {
         let names = self.metadata.subscribed_topic_names.iter();
         names.filter_map(|name| image.topic(name)).map(|topic| topic.id).collect()
     }

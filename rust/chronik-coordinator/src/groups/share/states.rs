@@ -10,9 +10,9 @@
 //! If the result of an initialization is never reported, a heartbeat requests it again after
 //! `initialize_retry_ms`. That is safe because such a request leaves existing share state unchanged.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use chronik_sorted::SortedMap;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::ShareGroupHeartbeatResponse;
 use chronik_wire::messages::group_records::{ShareGroupMetadataValue, ShareTopicPartitions};
@@ -223,7 +223,7 @@ pub(crate) fn prepare_state_deletion(
     to_delete.retain(|topic, _| is_selected(topic));
     // Retry earlier deletions whose completion was never reported. Only their topics are recorded, so include
     // every partition of those topics.
-    let unfinished: SortedMap<TopicId, String> = share
+    let unfinished: BTreeMap<TopicId, String> = share
         .deleting
         .iter()
         .filter(|(topic, _)| is_selected(topic))

@@ -3,9 +3,9 @@
 //! A member moves to its target in one step. Partitions can be shared, so no other member has to revoke them
 //! first.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::messages::group_records::{
     ShareGroupMetadataValue, ShareGroupTargetAssignmentMemberValue, ShareGroupTargetAssignmentMetadataValue,
 };
@@ -41,7 +41,7 @@ pub(super) fn bump_epoch_if_changed(ctx: &mut Context<'_>, group: &Arc<str>, for
 fn has_unassigned_partitions(ctx: &Context<'_>, share: &ShareGroup) -> bool {
     let image = &ctx.config.topics;
     let subscribed = share.subscribed_topics().into_iter().filter_map(|name| image.topic(name));
-    let subscribed_ids: SortedSet<TopicId> = subscribed.map(|topic| topic.id).collect();
+    let subscribed_ids: BTreeSet<TopicId> = subscribed.map(|topic| topic.id).collect();
     let assigned: Partitions = share.targets.values().flat_map(Partitions::iter).collect();
     !share
         .assignable_partitions(image)
@@ -60,7 +60,7 @@ pub(super) fn update_target_assignment(ctx: &mut Context<'_>, group: &Arc<str>) 
         let previous_target = share.targets.get(id).cloned().unwrap_or_default();
         (id.clone(), MemberSubscription { topics: member.subscribed_topic_ids(image), previous_target })
     };
-    let subscriptions: SortedMap<Arc<str>, MemberSubscription> =
+    let subscriptions: BTreeMap<Arc<str>, MemberSubscription> =
         share.members.iter().map(subscription).collect();
     let targets = assignor::assign(&subscriptions, &share.assignable_partitions(image));
     let assignment_epoch = share.epoch;

@@ -1,8 +1,8 @@
 //! The hard state of a consumer group (KIP-848), as built from its records.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::messages::group_records::{
     ConsumerGroupCurrentMemberAssignmentValue, ConsumerGroupMemberMetadataValue,
     ConsumerGroupRegularExpressionValue, OwnedTopicPartitions,
@@ -23,13 +23,13 @@ pub(crate) struct ConsumerGroup {
     /// The group epoch for which the target assignment was computed.
     pub(crate) target_epoch: i32,
     /// The members, by member id.
-    pub(crate) members: SortedMap<Arc<str>, Member>,
+    pub(crate) members: BTreeMap<Arc<str>, Member>,
     /// The target assignment, by member id.
-    pub(crate) targets: SortedMap<Arc<str>, Partitions>,
+    pub(crate) targets: BTreeMap<Arc<str>, Partitions>,
     /// The topics that each subscription pattern matches, by pattern.
-    pub(crate) patterns: SortedMap<Arc<str>, ResolvedPattern>,
+    pub(crate) patterns: BTreeMap<Arc<str>, ResolvedPattern>,
     /// For each partition, the member that has it assigned or pending revocation. Derived from `members`.
-    owners: SortedMap<(TopicId, i32), Arc<str>>,
+    owners: BTreeMap<(TopicId, i32), Arc<str>>,
 }
 
 /// A member of a consumer group.
@@ -47,7 +47,7 @@ pub(crate) struct Member {
     /// The partitions that the member has not yet revoked.
     pub(crate) revoking: Partitions,
     /// The epoch at which each partition in `assigned` and `revoking` was assigned (KIP-1251).
-    pub(crate) assignment_epochs: SortedMap<(TopicId, i32), i32>,
+    pub(crate) assignment_epochs: BTreeMap<(TopicId, i32), i32>,
 }
 
 /// The progress of a member's reconciliation with its target assignment.
@@ -110,7 +110,7 @@ impl Member {
 
     /// Converts partitions of this member to record lists that include their assignment epochs.
     fn to_record_lists(&self, partitions: &Partitions) -> Vec<OwnedTopicPartitions> {
-        let to_list = |(topic_id, partitions): (TopicId, &SortedSet<i32>)| OwnedTopicPartitions {
+        let to_list = |(topic_id, partitions): (TopicId, &BTreeSet<i32>)| OwnedTopicPartitions {
             topic_id,
             partitions: partitions.iter().copied().collect(),
             assignment_epochs: partitions

@@ -1,8 +1,9 @@
 //! Connects the hard state to its log: the records and markers that a replica applies, and its snapshots.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use chronik_mutants::{Mutant, is_injected};
-use chronik_sorted::SortedSet;
 use chronik_wire::codec::{DecodeError, Reader};
 use chronik_wire::types::Offset;
 
@@ -27,7 +28,7 @@ impl CoordinatorState for GroupsState {
     fn apply_marker(&mut self, transaction: OpenTransaction, committed: bool) {
         let committed = committed || is_injected(Mutant::AbortedOffsetsKept);
         let Some(names) = self.producers.remove(&transaction.producer) else { return };
-        let mut still_open = SortedSet::new();
+        let mut still_open = BTreeSet::new();
         for name in names {
             if self.update_group(&name, |group| group.offsets.end_transaction(transaction, committed)) {
                 still_open.insert(name);

@@ -14,11 +14,11 @@ mod share;
 mod snapshot;
 mod streams;
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::mem::discriminant;
 use std::ops::Bound;
 use std::sync::Arc;
 
-use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::codec::DecodeError;
 use chronik_wire::types::Offset;
 
@@ -39,9 +39,9 @@ use crate::coordinator::{CoordinatorRecord, OpenTransaction};
 /// The groups and offsets stored in one partition of `__consumer_offsets`.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct GroupsState {
-    groups: SortedMap<Arc<str>, Arc<Group>>,
+    groups: BTreeMap<Arc<str>, Arc<Group>>,
     /// The groups that have offsets in an open transaction, by producer id.
-    producers: SortedMap<i64, SortedSet<Arc<str>>>,
+    producers: BTreeMap<i64, BTreeSet<Arc<str>>>,
     /// The number of offset commits applied so far. It orders a transaction's offsets relative to other
     /// commits for the same partition, regardless of when the marker is applied: see
     /// [`Offsets::end_transaction`].
@@ -242,11 +242,7 @@ impl GroupsState {
 }
 
 /// Updates the `producers` index after a producer's last open transaction in `group` has gone.
-fn remove_producer_group(
-    producers: &mut SortedMap<i64, SortedSet<Arc<str>>>,
-    producer: i64,
-    group: &Arc<str>,
-) {
+fn remove_producer_group(producers: &mut BTreeMap<i64, BTreeSet<Arc<str>>>, producer: i64, group: &Arc<str>) {
     if let Some(groups) = producers.get_mut(&producer) {
         groups.remove(group);
         if groups.is_empty() {

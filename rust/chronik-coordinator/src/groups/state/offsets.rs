@@ -1,9 +1,9 @@
 //! A group's committed offsets, and the pending offsets of open transactions.
 
+use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
 
-use chronik_sorted::SortedMap;
 use chronik_wire::messages::group_records::OffsetCommitValue;
 use chronik_wire::types::TopicId;
 
@@ -55,7 +55,7 @@ impl CommittedOffset {
 }
 
 /// The values are boxed, because the nodes of a map are about half empty. The keys of a topic share its name.
-type OffsetMap = SortedMap<TopicPartition, Box<CommittedOffset>>;
+type OffsetMap = BTreeMap<TopicPartition, Box<CommittedOffset>>;
 
 /// The memory of an entry in an [`OffsetMap`], without its strings.
 const OFFSET_BYTES: usize = 160;
@@ -100,7 +100,7 @@ fn remove(
 pub(crate) struct Offsets {
     committed: OffsetMap,
     /// Offsets of open transactions, by producer id and epoch.
-    open: SortedMap<(i64, i16), OffsetMap>,
+    open: BTreeMap<(i64, i16), OffsetMap>,
     /// The footprint of the entries of all maps.
     entries: Footprint,
 }

@@ -1,8 +1,8 @@
 //! The hard state of a share group (KIP-932), as built from its records.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::messages::group_records::{
     ShareGroupCurrentMemberAssignmentValue, ShareGroupMemberMetadataValue, ShareGroupMetadataValue,
     ShareGroupStatePartitionMetadataValue, ShareGroupTargetAssignmentMemberValue,
@@ -25,19 +25,19 @@ pub(crate) struct ShareGroup {
     /// When the target assignment was computed, in milliseconds since the Unix epoch.
     pub(crate) target_timestamp_ms: i64,
     /// The members, by member id.
-    pub(crate) members: SortedMap<Arc<str>, ShareMember>,
+    pub(crate) members: BTreeMap<Arc<str>, ShareMember>,
     /// The target assignment, by member id.
-    pub(crate) targets: SortedMap<Arc<str>, Partitions>,
+    pub(crate) targets: BTreeMap<Arc<str>, Partitions>,
     /// Partitions whose share-partition state is being initialized.
     pub(crate) initializing: NamedPartitions,
     /// Partitions whose state is initialized. Only these are assigned to members.
     pub(crate) initialized: NamedPartitions,
     /// The ids and names of the topics whose state is being deleted.
-    pub(crate) deleting: SortedMap<TopicId, String>,
+    pub(crate) deleting: BTreeMap<TopicId, String>,
 }
 
 /// Partitions by topic id, with each topic's name. No topic has an empty set.
-pub(crate) type NamedPartitions = SortedMap<TopicId, (String, SortedSet<i32>)>;
+pub(crate) type NamedPartitions = BTreeMap<TopicId, (String, BTreeSet<i32>)>;
 
 /// A member of a share group.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -78,7 +78,7 @@ pub(crate) fn named_partitions_from_lists(lists: Vec<ShareTopicPartitions>) -> N
     let mut named = NamedPartitions::new();
     for ShareTopicPartitions { topic_id, topic_name, partitions } in lists {
         if !partitions.is_empty() {
-            let entry = named.entry(topic_id).or_insert_with(|| (topic_name, SortedSet::new()));
+            let entry = named.entry(topic_id).or_insert_with(|| (topic_name, BTreeSet::new()));
             entry.1.extend(partitions);
         }
     }
@@ -87,7 +87,7 @@ pub(crate) fn named_partitions_from_lists(lists: Vec<ShareTopicPartitions>) -> N
 
 /// Converts a set of partitions to the lists of a record or request.
 pub(crate) fn named_partitions_to_lists(named: &NamedPartitions) -> Vec<ShareTopicPartitions> {
-    let list = |(topic, (name, partitions)): (&TopicId, &(String, SortedSet<i32>))| ShareTopicPartitions {
+    let list = |(topic, (name, partitions)): (&TopicId, &(String, BTreeSet<i32>))| ShareTopicPartitions {
         topic_id: *topic,
         topic_name: name.clone(),
         partitions: partitions.iter().copied().collect(),

@@ -1,9 +1,9 @@
 //! The hard state of a streams group (KIP-1071), as built from its records. Only the timers and
 //! [`StreamsSoftState`](crate::groups::streams::StreamsSoftState) are not stored in the log.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use chronik_sorted::SortedMap;
 use chronik_wire::messages::streams_common::{TaskIds, Topology};
 use chronik_wire::messages::streams_group_records::{
     OwnedTaskIds, StreamsGroupCurrentMemberAssignmentValue, StreamsGroupMemberMetadataValue,
@@ -26,9 +26,9 @@ pub(crate) struct StreamsGroup {
     /// When the target assignment was computed, in milliseconds since the Unix epoch.
     pub(crate) target_timestamp_ms: i64,
     /// The members, by member id.
-    pub(crate) members: SortedMap<Arc<str>, StreamsMember>,
+    pub(crate) members: BTreeMap<Arc<str>, StreamsMember>,
     /// The target assignment, by member id.
-    pub(crate) targets: SortedMap<Arc<str>, Assignment>,
+    pub(crate) targets: BTreeMap<Arc<str>, Assignment>,
 }
 
 impl Default for StreamsGroup {
@@ -38,8 +38,8 @@ impl Default for StreamsGroup {
             topology: None,
             target_epoch: FIRST_EPOCH,
             target_timestamp_ms: 0,
-            members: SortedMap::new(),
-            targets: SortedMap::new(),
+            members: BTreeMap::new(),
+            targets: BTreeMap::new(),
         }
     }
 }
@@ -59,7 +59,7 @@ pub(crate) struct StreamsMember {
     /// The tasks that the member has not yet revoked.
     pub(crate) revoking: Assignment,
     /// The epoch at which each active task in `assigned` and `revoking` was assigned.
-    assignment_epochs: SortedMap<Task, i32>,
+    assignment_epochs: BTreeMap<Task, i32>,
 }
 
 /// Returns Kafka's code for a member state. Streams groups use different codes than consumer groups.

@@ -11,9 +11,8 @@
 //! Standby tasks are assigned after the active ones, with a similar preference for previous owners. A process
 //! never gets the same task twice, so some standby tasks stay unassigned if there are too few processes.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-
-use chronik_sorted::{SortedMap, SortedSet};
 
 use super::tasks::{Assignment, Task};
 use super::topology::ConfiguredSubtopology;
@@ -30,12 +29,12 @@ pub(super) struct AssignorMember<'a> {
 /// Computes the target assignment of every member. Unless the group is empty, every task is active on exactly
 /// one member.
 pub(super) fn assign(
-    members: &SortedMap<Arc<str>, AssignorMember<'_>>,
-    subtopologies: &SortedMap<Arc<str>, ConfiguredSubtopology>,
+    members: &BTreeMap<Arc<str>, AssignorMember<'_>>,
+    subtopologies: &BTreeMap<Arc<str>, ConfiguredSubtopology>,
     standby_replicas: usize,
-) -> SortedMap<Arc<str>, Assignment> {
+) -> BTreeMap<Arc<str>, Assignment> {
     if members.is_empty() {
-        return SortedMap::new();
+        return BTreeMap::new();
     }
     let tasks = |stateful_only: bool| -> Vec<Task> {
         let selected =
@@ -75,13 +74,13 @@ impl Quota {
 
 /// Processes in ascending order of load, then of ID. The load is the number of tasks per member, as a
 /// fixed-point number with 32 fractional bits.
-type ProcessesByLoad<'a> = SortedSet<(u64, &'a str)>;
+type ProcessesByLoad<'a> = BTreeSet<(u64, &'a str)>;
 
 struct Process<'a> {
     /// The members of the process, in ascending order of task count.
-    members: SortedSet<(usize, Arc<str>)>,
+    members: BTreeSet<(usize, Arc<str>)>,
     /// The active and standby tasks of all members of the process.
-    tasks: SortedSet<Task>,
+    tasks: BTreeSet<Task>,
     name: &'a str,
 }
 
@@ -92,16 +91,16 @@ impl Process<'_> {
 }
 
 struct AssignmentBuilder<'a> {
-    members: &'a SortedMap<Arc<str>, AssignorMember<'a>>,
-    processes: SortedMap<&'a str, Process<'a>>,
+    members: &'a BTreeMap<Arc<str>, AssignorMember<'a>>,
+    processes: BTreeMap<&'a str, Process<'a>>,
     by_load: ProcessesByLoad<'a>,
-    task_counts: SortedMap<Arc<str>, usize>,
+    task_counts: BTreeMap<Arc<str>, usize>,
     active_quota: Quota,
     total_quota: Quota,
-    assigned: SortedMap<Arc<str>, Assignment>,
+    assigned: BTreeMap<Arc<str>, Assignment>,
     /// The member that had each active task in the previous target assignment.
-    previous_active: SortedMap<Task, Arc<str>>,
-    previous_standbys: SortedMap<Task, Vec<Arc<str>>>,
+    previous_active: BTreeMap<Task, Arc<str>>,
+    previous_standbys: BTreeMap<Task, Vec<Arc<str>>>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -112,15 +111,15 @@ enum TaskRole {
 
 impl<'a> AssignmentBuilder<'a> {
     fn new(
-        members: &'a SortedMap<Arc<str>, AssignorMember<'a>>,
+        members: &'a BTreeMap<Arc<str>, AssignorMember<'a>>,
         active: usize,
         total: usize,
     ) -> AssignmentBuilder<'a> {
-        let mut processes: SortedMap<&str, Process<'_>> = SortedMap::new();
+        let mut processes: BTreeMap<&str, Process<'_>> = BTreeMap::new();
         let (mut previous_active, mut previous_standbys) =
-            (SortedMap::new(), SortedMap::<Task, Vec<Arc<str>>>::new());
+            (BTreeMap::new(), BTreeMap::<Task, Vec<Arc<str>>>::new());
         for (id, member) in members {
-            let new = || Process { members: SortedSet::new(), tasks: SortedSet::new(), name: member.process };
+            let new = || Process { members: BTreeSet::new(), tasks: BTreeSet::new(), name: member.process };
             processes.entry(member.process).or_insert_with(new).members.insert((0, id.clone()));
             let Some(previous_target) = member.previous_target else { continue };
             previous_active.extend(previous_target.active.iter().map(|task| (task, id.clone())));
@@ -256,9 +255,9 @@ mod tests {
 
     use super::*;
 
-    type Targets = SortedMap<Arc<str>, Assignment>;
+    type Targets = BTreeMap<Arc<str>, Assignment>;
 
-    fn build_subtopologies(specs: &[(i32, bool)]) -> SortedMap<Arc<str>, ConfiguredSubtopology> {
+    fn build_subtopologies(specs: &[(i32, bool)]) -> BTreeMap<Arc<str>, ConfiguredSubtopology> {
         let subtopology = |(id, &(tasks, has_state)): (usize, &(i32, bool))| {
             (Arc::from(id.to_string()), ConfiguredSubtopology { tasks, has_state })
         };
@@ -329,10 +328,10 @@ mod tests {
                 .flat_map(|(id, subtopology)| (0..subtopology.tasks).map(|task| (id.clone(), task)))
                 .collect();
             prop_assert_eq!(&active, &all);
-            let processes: SortedSet<u8> = members.iter().copied().collect();
-            let mut standby_counts: SortedMap<Task, usize> = SortedMap::new();
+            let processes: BTreeSet<u8> = members.iter().copied().collect();
+            let mut standby_counts: BTreeMap<Task, usize> = BTreeMap::new();
             for process in &processes {
-                let mut held: SortedSet<Task> = SortedSet::new();
+                let mut held: BTreeSet<Task> = BTreeSet::new();
                 for (id, _) in members.iter().enumerate().filter(|(_, member_process)| *member_process == process) {
                     let own = &targets[&*format!("m{id}")];
                     for task in own.tasks() {

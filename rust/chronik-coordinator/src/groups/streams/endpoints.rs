@@ -1,8 +1,9 @@
 //! Maps the endpoints of an application's processes to the partitions whose state they hold. Kafka Streams
 //! uses this to route interactive queries.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use chronik_metadata::MetaImage;
-use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::messages::streams_common::Topology;
 use chronik_wire::messages::streams_group_heartbeat::{EndpointToPartitions, TopicPartition};
 
@@ -26,9 +27,9 @@ pub(super) fn partitions_by_endpoint(streams: &StreamsGroup, image: &MetaImage) 
 /// Returns the source partitions that `tasks` read. A topic with fewer partitions than its subtopology has
 /// tasks contributes none for the higher task numbers.
 fn source_partitions(topology: &Topology, image: &MetaImage, tasks: &Tasks) -> Vec<TopicPartition> {
-    let by_id: SortedMap<&str, &SortedSet<i32>> =
+    let by_id: BTreeMap<&str, &BTreeSet<i32>> =
         tasks.iter_by_key().map(|(id, tasks)| (&**id, tasks)).collect();
-    let mut partitions: SortedMap<&str, SortedSet<i32>> = SortedMap::new();
+    let mut partitions: BTreeMap<&str, BTreeSet<i32>> = BTreeMap::new();
     for subtopology in &topology.subtopologies {
         let Some(tasks) = by_id.get(subtopology.subtopology_id.as_str()) else { continue };
         for topic in input_topics(subtopology).filter_map(|name| image.topic(name)) {
@@ -38,7 +39,7 @@ fn source_partitions(topology: &Topology, image: &MetaImage, tasks: &Tasks) -> V
             partitions.entry(&topic.name).or_default().extend(tasks.iter().filter(exists));
         }
     }
-    let list = |(topic, partitions): (&str, SortedSet<i32>)| TopicPartition {
+    let list = |(topic, partitions): (&str, BTreeSet<i32>)| TopicPartition {
         topic: topic.to_owned(),
         partitions: partitions.into_iter().collect(),
     };

@@ -1,9 +1,9 @@
 //! Read-only queries on a streams group, including the validation of offset commits and fetches.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use chronik_metadata::MetaImage;
-use chronik_sorted::SortedSet;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::TopicId;
 
@@ -32,14 +32,14 @@ impl StreamsGroup {
     }
 
     /// Returns the names of the topology's source, repartition and changelog topics.
-    pub(crate) fn required_topics(&self) -> SortedSet<&str> {
+    pub(crate) fn required_topics(&self) -> BTreeSet<&str> {
         let subtopologies = self.topology.iter().flat_map(|topology| &topology.subtopologies);
         let changelogs = subtopologies.clone().flat_map(|subtopology| &subtopology.state_changelog_topics);
         subtopologies.flat_map(input_topics).chain(changelogs.map(|topic| topic.name.as_str())).collect()
     }
 
     /// Returns the names of the source and repartition topics. A group without members subscribes to none.
-    pub(crate) fn subscribed_topics(&self) -> SortedSet<&str> {
+    pub(crate) fn subscribed_topics(&self) -> BTreeSet<&str> {
         let topology = self.topology.iter().filter(|_| !self.members.is_empty());
         topology.flat_map(|topology| &topology.subtopologies).flat_map(input_topics).collect()
     }

@@ -1,7 +1,8 @@
 //! The partition counts of the topics of a topology, and the errors that can occur while they are computed.
 
+use std::collections::BTreeMap;
+
 use chronik_metadata::MetaImage;
-use chronik_sorted::SortedMap;
 use chronik_wire::messages::streams_common::Subtopology;
 use chronik_wire::messages::streams_group_heartbeat::{Status, status};
 
@@ -38,7 +39,7 @@ pub(super) fn input_topics(subtopology: &Subtopology) -> impl Iterator<Item = &s
 pub(super) struct PartitionCounts<'a> {
     pub(super) image: &'a MetaImage,
     /// The counts computed so far for internal topics.
-    pub(super) computed: SortedMap<&'a str, i32>,
+    pub(super) computed: BTreeMap<&'a str, i32>,
 }
 
 impl PartitionCounts<'_> {

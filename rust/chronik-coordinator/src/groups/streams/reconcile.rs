@@ -11,9 +11,8 @@
 //! when a task moves from A to B, A's next response omits the task, A's following heartbeat confirms the
 //! revocation, and only then does B receive it.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
-
-use chronik_sorted::SortedSet;
 
 use super::tasks::{Assignment, Task, Tasks};
 use crate::groups::state::{MemberState, StreamsGroup, StreamsMember};
@@ -73,14 +72,14 @@ fn next_member_state(
 /// The tasks that other members are assigned or are still revoking.
 struct OwnedTasks {
     /// Active tasks in any process.
-    active: SortedSet<Task>,
+    active: BTreeSet<Task>,
     /// Tasks of any role in the reconciling member's process.
-    in_process: SortedSet<Task>,
+    in_process: BTreeSet<Task>,
 }
 
 impl OwnedTasks {
     fn of_other_members(streams: &StreamsGroup, id: &Arc<str>, member: &StreamsMember) -> OwnedTasks {
-        let mut owned = OwnedTasks { active: SortedSet::new(), in_process: SortedSet::new() };
+        let mut owned = OwnedTasks { active: BTreeSet::new(), in_process: BTreeSet::new() };
         for (_, other) in streams.members.iter().filter(|(other, _)| *other != id) {
             for tasks in [&other.assigned, &other.revoking] {
                 owned.active.extend(tasks.active.iter());

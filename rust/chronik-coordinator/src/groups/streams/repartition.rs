@@ -4,9 +4,8 @@
 //! largest source of the subtopology that writes to it, so counts propagate downstream from one subtopology
 //! to the next. In a cycle, only the sources whose counts are already known are considered.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::messages::streams_common::Subtopology;
 
 use super::partition_counts::{PartitionCounts, TopologyError, input_topics, invalid_topology};
@@ -18,7 +17,7 @@ pub(super) fn compute_partition_counts<'a>(
 ) -> Result<(), TopologyError> {
     let repartition_sources =
         || subtopologies.iter().flat_map(|subtopology| &subtopology.repartition_source_topics);
-    let sinks: SortedSet<&str> = subtopologies
+    let sinks: BTreeSet<&str> = subtopologies
         .iter()
         .flat_map(|subtopology| &subtopology.repartition_sink_topics)
         .map(String::as_str)
@@ -61,23 +60,23 @@ pub(super) fn compute_partition_counts<'a>(
 struct TopologyTraversal<'a> {
     subtopologies: &'a [Subtopology],
     /// For each repartition topic without a declared count, the indexes of the subtopologies that read it.
-    readers: SortedMap<&'a str, Vec<usize>>,
+    readers: BTreeMap<&'a str, Vec<usize>>,
     /// For each subtopology, the number of sources whose count is still unknown; `None` once it has been
     /// visited.
     unresolved_sources: Vec<Option<usize>>,
     ready: VecDeque<usize>,
     /// Unvisited subtopologies for which some, but not all, source counts are known.
-    partially_resolved: SortedSet<usize>,
+    partially_resolved: BTreeSet<usize>,
 }
 
 impl<'a> TopologyTraversal<'a> {
     fn new(subtopologies: &'a [Subtopology], counts: &PartitionCounts<'a>) -> TopologyTraversal<'a> {
         let mut traversal = TopologyTraversal {
             subtopologies,
-            readers: SortedMap::new(),
+            readers: BTreeMap::new(),
             unresolved_sources: Vec::new(),
             ready: VecDeque::new(),
-            partially_resolved: SortedSet::new(),
+            partially_resolved: BTreeSet::new(),
         };
         for (index, subtopology) in subtopologies.iter().enumerate() {
             let mut unresolved_sources = 0;

@@ -1,9 +1,9 @@
 //! Sets of tasks. A task is one partition of a subtopology, and a member has it in one of three roles:
 //! active, standby or warm-up.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use chronik_sorted::SortedSet;
 use chronik_wire::messages::streams_common::TaskIds;
 
 use crate::groups::partitions::PartitionSet;
@@ -93,7 +93,7 @@ fn tasks_from_lists(lists: &[TaskIds]) -> Tasks {
 
 /// Converts tasks to the list format of records and responses.
 pub(crate) fn tasks_to_lists(tasks: &Tasks) -> Vec<TaskIds> {
-    let list = |(subtopology, partitions): (&Arc<str>, &SortedSet<i32>)| TaskIds {
+    let list = |(subtopology, partitions): (&Arc<str>, &BTreeSet<i32>)| TaskIds {
         subtopology_id: subtopology.to_string(),
         partitions: partitions.iter().copied().collect(),
     };

@@ -9,10 +9,10 @@
 //! 2. The topics of a copartition group, such as the inputs of a join, must all have the same count.
 //! 3. A changelog topic gets the largest source count of its subtopology.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use chronik_metadata::MetaImage;
-use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::messages::streams_common::{CopartitionGroup, Subtopology, TopicInfo, Topology};
 use chronik_wire::messages::streams_group_heartbeat::{Status, status};
 
@@ -30,9 +30,9 @@ const LISTED_TOPICS_MAX: usize = 3;
 #[derive(Debug, Default)]
 pub(crate) struct ConfiguredTopology {
     /// The subtopologies by ID. Empty if source topics are missing or partition counts do not match.
-    pub(crate) subtopologies: SortedMap<Arc<str>, ConfiguredSubtopology>,
+    pub(crate) subtopologies: BTreeMap<Arc<str>, ConfiguredSubtopology>,
     /// The required partition count of each internal topic.
-    pub(crate) partition_counts: SortedMap<String, i32>,
+    pub(crate) partition_counts: BTreeMap<String, i32>,
     /// The internal topics that do not exist yet, with the partition count to create them with.
     pub(crate) missing_topics: Vec<TopicInfo>,
     /// The status that prevents the application from running, if any.
@@ -71,9 +71,9 @@ impl<'a> PartitionCounts<'a> {
         {
             return Err(no_source_topics_error(subtopology));
         }
-        let mut counts = PartitionCounts { image, computed: SortedMap::new() };
+        let mut counts = PartitionCounts { image, computed: BTreeMap::new() };
         let source_topics = subtopologies.iter().flat_map(|subtopology| &subtopology.source_topics);
-        let absent: SortedSet<&str> =
+        let absent: BTreeSet<&str> =
             source_topics.map(String::as_str).filter(|name| image.topic(name).is_none()).collect();
         if !absent.is_empty() {
             return Err(TopologyError::TopicMismatch(Status {
@@ -84,7 +84,7 @@ impl<'a> PartitionCounts<'a> {
         repartition::compute_partition_counts(subtopologies, &mut counts)?;
         let repartition_topics =
             subtopologies.iter().flat_map(|subtopology| &subtopology.repartition_source_topics);
-        let declared: SortedMap<&str, i32> =
+        let declared: BTreeMap<&str, i32> =
             repartition_topics.map(|topic| (topic.name.as_str(), topic.partitions)).collect();
         for subtopology in subtopologies {
             for group in &subtopology.copartition_groups {
@@ -109,7 +109,7 @@ impl<'a> PartitionCounts<'a> {
         &mut self,
         subtopology: &'a Subtopology,
         group: &CopartitionGroup,
-        declared: &SortedMap<&str, i32>,
+        declared: &BTreeMap<&str, i32>,
     ) -> Result<(), TopologyError> {
         let names = copartitioned_topics(subtopology, group)?;
         let (internal, external): (Vec<&str>, Vec<&str>) =
@@ -119,7 +119,7 @@ impl<'a> PartitionCounts<'a> {
             true => internal.iter().filter(has_declared_count).copied().collect(),
             false => external,
         };
-        let mut counts: SortedMap<&str, i32> = SortedMap::new();
+        let mut counts: BTreeMap<&str, i32> = BTreeMap::new();
         for name in &authoritative {
             counts.insert(name, self.require_partition_count(name)?);
         }
@@ -155,8 +155,8 @@ impl<'a> PartitionCounts<'a> {
     }
 
     fn into_configured(self, topology: &Topology) -> Result<ConfiguredTopology, TopologyError> {
-        let mut subtopologies = SortedMap::new();
-        let mut internal: SortedMap<&str, &TopicInfo> = SortedMap::new();
+        let mut subtopologies = BTreeMap::new();
+        let mut internal: BTreeMap<&str, &TopicInfo> = BTreeMap::new();
         let mut tasks: i64 = 0;
         for subtopology in &topology.subtopologies {
             let has_state = !subtopology.state_changelog_topics.is_empty();
@@ -172,7 +172,7 @@ impl<'a> PartitionCounts<'a> {
             let max = limits::TASKS_PER_GROUP_MAX;
             return Err(invalid_topology(format!("The topology has {tasks} tasks, but the limit is {max}.")));
         }
-        let (mut partition_counts, mut missing_topics) = (SortedMap::new(), Vec::new());
+        let (mut partition_counts, mut missing_topics) = (BTreeMap::new(), Vec::new());
         for (name, topic) in internal {
             let expected = self.computed.get(name).copied().unwrap_or(topic.partitions);
             partition_counts.insert(name.to_owned(), expected);
@@ -186,7 +186,7 @@ impl<'a> PartitionCounts<'a> {
                 }
             }
         }
-        let names: SortedSet<&str> = missing_topics.iter().map(|topic| topic.name.as_str()).collect();
+        let names: BTreeSet<&str> = missing_topics.iter().map(|topic| topic.name.as_str()).collect();
         let problem = (!names.is_empty()).then(|| Status {
             status_code: status::MISSING_INTERNAL_TOPICS,
             status_detail: format!("Internal topics are missing: {}", format_topic_list(&names)),
@@ -199,14 +199,14 @@ impl<'a> PartitionCounts<'a> {
 fn copartitioned_topics<'a>(
     subtopology: &'a Subtopology,
     group: &CopartitionGroup,
-) -> Result<SortedSet<&'a str>, TopologyError> {
+) -> Result<BTreeSet<&'a str>, TopologyError> {
     let absent = || {
         invalid_topology(format!(
             "A copartition group of subtopology {} refers to a source topic that the subtopology does not have.",
             subtopology.subtopology_id
         ))
     };
-    let mut names = SortedSet::new();
+    let mut names = BTreeSet::new();
     for index in &group.source_topics {
         let topic = usize::try_from(*index).ok().and_then(|index| subtopology.source_topics.get(index));
         names.insert(topic.ok_or_else(absent)?.as_str());
@@ -219,7 +219,7 @@ fn copartitioned_topics<'a>(
     Ok(names)
 }
 
-fn format_topic_list(topics: &SortedSet<&str>) -> String {
+fn format_topic_list(topics: &BTreeSet<&str>) -> String {
     let shown: Vec<&str> = topics.iter().take(LISTED_TOPICS_MAX).copied().collect();
     match topics.len() - shown.len() {
         0 => shown.join(", "),

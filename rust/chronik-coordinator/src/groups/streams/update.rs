@@ -1,9 +1,9 @@
 //! Bumps the group epoch when an input of the assignment changes, computes the target assignment for the new
 //! epoch, and writes the reconciliation steps of members.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use chronik_sorted::SortedMap;
 use chronik_wire::messages::streams_common::KeyValue;
 use chronik_wire::messages::streams_group_records::{
     StreamsGroupMetadataValue, StreamsGroupTargetAssignmentMetadataValue,
@@ -126,7 +126,7 @@ fn write_target_assignment(ctx: &mut Context<'_>, group: &Arc<str>, configured: 
     ctx.streams.entry(group.clone()).or_default().assigned_at_ms = Some(ctx.inputs.now_ms);
 }
 
-fn assignor_members(streams: &StreamsGroup) -> SortedMap<Arc<str>, AssignorMember<'_>> {
+fn assignor_members(streams: &StreamsGroup) -> BTreeMap<Arc<str>, AssignorMember<'_>> {
     let members = streams.members.iter();
     members
         .map(|(id, member)| {

@@ -1,6 +1,7 @@
 //! Validates a StreamsGroupHeartbeat request on its own, without the state of the group.
 
-use chronik_sorted::SortedSet;
+use std::collections::BTreeSet;
+
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::StreamsGroupHeartbeatRequest;
 use chronik_wire::messages::streams_common::{Subtopology, Topology};
@@ -93,7 +94,7 @@ fn validate_topology(topology: &Topology) -> Result<(), HeartbeatError> {
             subtopologies.len()
         ));
     }
-    let names: SortedSet<&str> =
+    let names: BTreeSet<&str> =
         subtopologies.iter().map(|subtopology| subtopology.subtopology_id.as_str()).collect();
     if names.len() < subtopologies.len() {
         return invalid("Two subtopologies have the same ID.".to_owned());

@@ -60,7 +60,7 @@ fn stable_group_is_described_with_member_metadata_and_assignments() {
     assert_eq!(described.error_code, ErrorCode::NONE);
     assert_eq!((&*described.group_state, &*described.protocol_type), ("Stable", "consumer"));
     assert_eq!(described.protocol_data, "range");
-    let members: SortedMap<_, _> =
+    let members: BTreeMap<_, _> =
         described.members.iter().map(|member| (&member.member_id, member)).collect();
     let member = members[&leader.member_id];
     assert_eq!((&member.member_metadata[..], &member.member_assignment[..]), (&b"wants t"[..], &b"L"[..]));

@@ -19,11 +19,11 @@ mod static_members;
 mod streams;
 mod streams_property;
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
 use chronik_metadata::{Assignment, MetaImage, Topic};
-use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::join_group::JoinGroupRequestProtocol;
 use chronik_wire::messages::leave_group::MemberIdentity;
@@ -51,8 +51,8 @@ pub(super) struct TestBroker {
     pub(super) config: GroupsConfig,
     pub(super) now_ms: i64,
     calls: u64,
-    outstanding: SortedSet<RequestId>,
-    replies: SortedMap<RequestId, GroupReply>,
+    outstanding: BTreeSet<RequestId>,
+    replies: BTreeMap<RequestId, GroupReply>,
     /// The number of batches appended so far.
     pub(super) batches: usize,
     /// The topics that the sender of the next requests may describe.
@@ -61,14 +61,14 @@ pub(super) struct TestBroker {
 
 /// Builds a metadata image from `(topic name, topic id, partition count)` tuples.
 pub(super) fn image_with_topics(names: &[(&str, u128, usize)]) -> Arc<MetaImage> {
-    let assignment = Assignment::initial(vec![NodeId(1)], &SortedMap::new());
+    let assignment = Assignment::initial(vec![NodeId(1)], &BTreeMap::new());
     let mut image = MetaImage::default();
     for &(name, id, partitions) in names {
         image.put_topic(Topic {
             name: name.into(),
             id: TopicId(id),
             partitions: vec![assignment.clone(); partitions],
-            configs: SortedMap::new(),
+            configs: BTreeMap::new(),
         });
     }
     Arc::new(image)
@@ -77,7 +77,7 @@ pub(super) fn image_with_topics(names: &[(&str, u128, usize)]) -> Arc<MetaImage>
 /// Builds a configuration with the given static broker settings and two topics: `t` (id 1, 4 partitions) and
 /// `u` (id 2, 2 partitions).
 pub(super) fn config_with_test_topics(static_configs: &[(&str, &str)]) -> GroupsConfig {
-    let mut all: SortedMap<String, String> =
+    let mut all: BTreeMap<String, String> =
         [("group.initial.rebalance.delay.ms", "0"), ("group.min.session.timeout.ms", "1")]
             .map(|(name, value)| (name.to_owned(), value.to_owned()))
             .into();
@@ -99,8 +99,8 @@ impl TestBroker {
             config,
             now_ms: 0,
             calls: 0,
-            outstanding: SortedSet::new(),
-            replies: SortedMap::new(),
+            outstanding: BTreeSet::new(),
+            replies: BTreeMap::new(),
             batches: 0,
             describable: TopicFilter::default(),
         }
@@ -459,7 +459,7 @@ pub(super) fn new_consumer(id: &str, topics: &[&str]) -> Consumer {
 impl Consumer {
     /// Builds a full heartbeat, which includes the subscription and the owned partitions.
     pub(super) fn full_heartbeat_request(&self) -> ConsumerGroupHeartbeatRequest {
-        let mut lists: SortedMap<u128, Vec<i32>> = SortedMap::new();
+        let mut lists: BTreeMap<u128, Vec<i32>> = BTreeMap::new();
         for (topic, partition) in &self.owned {
             lists.entry(*topic).or_default().push(*partition);
         }

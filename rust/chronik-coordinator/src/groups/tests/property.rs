@@ -79,15 +79,15 @@ struct Client {
 #[derive(Debug, Default)]
 struct Model {
     /// The client that owns each `(generation, partition)`.
-    owners: SortedMap<(i32, i32), usize>,
+    owners: BTreeMap<(i32, i32), usize>,
     /// The latest generation in which a client has synced successfully.
     stable_generation: i32,
-    offsets: SortedMap<i32, i64>,
+    offsets: BTreeMap<i32, i64>,
     /// The offsets of open transactions, by producer and partition, each with the sequence number of its
     /// commit.
-    pending_offsets: SortedMap<i64, SortedMap<i32, (i64, u64)>>,
+    pending_offsets: BTreeMap<i64, BTreeMap<i32, (i64, u64)>>,
     /// For each partition, the sequence number of the commit that set its offset.
-    commit_sequences: SortedMap<i32, u64>,
+    commit_sequences: BTreeMap<i32, u64>,
     commits: u64,
 }
 
@@ -422,7 +422,7 @@ impl ConsumerSimulation {
 
     /// Asserts that no partition has two owners, in the clients' view or in the coordinator's state.
     fn assert_exclusive_ownership(&self) {
-        let mut owners: SortedMap<(u128, i32), &str> = SortedMap::new();
+        let mut owners: BTreeMap<(u128, i32), &str> = BTreeMap::new();
         for client in &self.clients {
             for partition in &client.owned {
                 let other = owners.insert(*partition, &client.id);
@@ -430,7 +430,7 @@ impl ConsumerSimulation {
             }
         }
         let Some(group) = self.broker.log.consumer_group(GROUP) else { return };
-        let mut owners: SortedMap<(TopicId, i32), &str> = SortedMap::new();
+        let mut owners: BTreeMap<(TopicId, i32), &str> = BTreeMap::new();
         for (id, member) in &group.members {
             for partition in member.assigned.iter().chain(member.revoking.iter()) {
                 assert_eq!(owners.insert(partition, id), None, "{partition:?} is also owned by {id}");
@@ -478,7 +478,7 @@ proptest! {
         }
         let ConsumerSimulation { mut broker, clients, .. } = simulation;
         prop_assert_eq!(broker.describe_consumer_group().group_state, "Stable");
-        let owned: SortedSet<_> = clients.iter().flat_map(|client| client.owned.iter().copied()).collect();
+        let owned: BTreeSet<_> = clients.iter().flat_map(|client| client.owned.iter().copied()).collect();
         for topic in broker.config.topics.topics() {
             let is_subscribed = clients.iter().any(|client| {
                 client.base_request.subscribed_topic_names.iter().flatten().any(|name| **name == *topic.name)

@@ -45,7 +45,7 @@ struct Client {
 
 struct StreamsSimulation {
     broker: TestBroker,
-    clients: SortedMap<u8, Client>,
+    clients: BTreeMap<u8, Client>,
 }
 
 impl StreamsSimulation {
@@ -134,7 +134,7 @@ proptest! {
         let static_configs = [("group.streams.num.standby.replicas", replicas.as_str())];
         let mut simulation = StreamsSimulation {
             broker: TestBroker::with_config(streams_config(&static_configs, true)),
-            clients: SortedMap::new(),
+            clients: BTreeMap::new(),
         };
         for event in events {
             match event {

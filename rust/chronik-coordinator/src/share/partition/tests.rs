@@ -1,9 +1,9 @@
 //! Tests of [`SharePartition`]: one test per delivery rule, and random event sequences checked against a
 //! per-record model.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use chronik_sorted::SortedMap;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::Offset;
 use proptest::prelude::*;
@@ -427,12 +427,12 @@ const TIGHT_RULES: DeliveryRules =
 /// The expected state of each record, by offset.
 #[derive(Debug, Default)]
 struct Model {
-    locks: SortedMap<i64, (usize, i64)>,
-    delivery_counts: SortedMap<i64, i16>,
+    locks: BTreeMap<i64, (usize, i64)>,
+    delivery_counts: BTreeMap<i64, i16>,
     /// Acknowledgements that await their write, as `(write number, is final, member, lock expiry)`.
-    acknowledging: SortedMap<i64, (u64, bool, usize, i64)>,
+    acknowledging: BTreeMap<i64, (u64, bool, usize, i64)>,
     /// Offsets whose final acknowledgement was confirmed to the member.
-    confirmed: chronik_sorted::SortedSet<i64>,
+    confirmed: std::collections::BTreeSet<i64>,
 }
 
 struct Simulation {
@@ -594,7 +594,7 @@ impl Simulation {
 
     /// Checks the invariants of the window, and that its locks match the model.
     fn check_invariants(&self) {
-        let mut locks = SortedMap::new();
+        let mut locks = BTreeMap::new();
         let mut previous: Option<(i64, super::window::RecordRun)> = None;
         for (range, run) in self.share.window.runs() {
             assert!(!range.is_empty());

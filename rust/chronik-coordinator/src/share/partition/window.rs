@@ -5,10 +5,9 @@
 //! depends on the number of state changes and not on the number of records. This module contains no delivery
 //! rules.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
-
-use chronik_sorted::SortedMap;
 
 use crate::share::delivery::DeliveryState;
 
@@ -84,15 +83,15 @@ pub(super) struct InFlightWindow {
     start: i64,
     end: i64,
     /// Keyed by first offset. The value is the exclusive end and the state.
-    runs: SortedMap<i64, (i64, RecordRun)>,
+    runs: BTreeMap<i64, (i64, RecordRun)>,
     /// The first offset and exclusive end of the ranges in which the incomplete records were first acquired.
-    first_deliveries: SortedMap<i64, i64>,
+    first_deliveries: BTreeMap<i64, i64>,
 }
 
 impl InFlightWindow {
     /// Creates an empty window at `start`.
     pub(super) fn new(start: i64) -> InFlightWindow {
-        InFlightWindow { start, end: start, runs: SortedMap::new(), first_deliveries: SortedMap::new() }
+        InFlightWindow { start, end: start, runs: BTreeMap::new(), first_deliveries: BTreeMap::new() }
     }
 
     pub(super) fn start(&self) -> i64 {

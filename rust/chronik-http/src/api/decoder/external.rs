@@ -1,10 +1,10 @@
 //! Decodes keys and values with the Avro schemas that an external Confluent-compatible registry stores in this cluster.
 
+use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
 use chronik_schema::framing::Frame;
 use chronik_schema::{Format, Schema};
-use chronik_sorted::SortedMap;
 use chronik_wire::batch::Record;
 use serde_json::Value;
 
@@ -18,7 +18,7 @@ const SCHEMAS_TOPIC: &str = "_schemas";
 
 /// The results of the lookups for one response, by schema id.
 #[derive(Default)]
-pub(super) struct ExternalSchemas(SortedMap<i32, Result<Schema, String>>);
+pub(super) struct ExternalSchemas(BTreeMap<i32, Result<Schema, String>>);
 
 impl ExternalSchemas {
     /// Returns `None` if the client can see no topic of an external registry.

@@ -1,21 +1,22 @@
 //! Decodes keys and values with Avro schemas that the user has entered in the web UI.
 
+use std::collections::BTreeMap;
+
 use chronik_schema::{Format, Schema};
-use chronik_sorted::SortedMap;
 
 use super::output::{DecodeResult, decode_payload};
 use crate::response::{HttpError, Status};
 
 /// The schemas in a request's body, by "key" or "value".
 #[derive(Default)]
-pub(crate) struct ProvidedSchemas(SortedMap<String, Schema>);
+pub(crate) struct ProvidedSchemas(BTreeMap<String, Schema>);
 
 impl ProvidedSchemas {
     pub(crate) fn parse(body: &[u8]) -> Result<ProvidedSchemas, HttpError> {
         if body.is_empty() {
             return Ok(ProvidedSchemas::default());
         }
-        let texts = serde_json::from_slice::<SortedMap<String, String>>(body).ok();
+        let texts = serde_json::from_slice::<BTreeMap<String, String>>(body).ok();
         let texts = texts
             .filter(|texts| texts.keys().all(|part| part == "key" || part == "value"))
             .ok_or_else(|| {

@@ -1,10 +1,10 @@
 //! Decodes the keys and values that name a schema of the Schema Registry.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use chronik_broker::schemas::SchemaSource;
 use chronik_schema::framing::{Frame, SchemaId};
-use chronik_sorted::SortedMap;
 use serde_json::{Value, json};
 
 use super::output::{decode_payload, with_result};
@@ -28,12 +28,12 @@ pub(super) struct RegistryDecoder<'a> {
     /// Read for the first schema id, so that other records do not depend on the registry.
     registry: Option<Result<Registry, HttpError>>,
     /// By id and "key" or "value"; at most [`limits::RESOLVED_SCHEMAS_MAX`].
-    schemas: SortedMap<(SchemaId, &'static str), Result<ResolvedSchema, String>>,
+    schemas: BTreeMap<(SchemaId, &'static str), Result<ResolvedSchema, String>>,
 }
 
 impl<'a> RegistryDecoder<'a> {
     pub(super) fn new(context: &'a RequestContext<'a>, topic: &'a str) -> RegistryDecoder<'a> {
-        RegistryDecoder { context, topic, registry: None, schemas: SortedMap::new() }
+        RegistryDecoder { context, topic, registry: None, schemas: BTreeMap::new() }
     }
 
     /// Returns the subject, version and format of the frame's schema, and the JSON text or the reason why there is none.

@@ -1,7 +1,7 @@
 //! The position of a scan as text that needs no escaping in a URL: `0.120_2.7` is offset 120 of partition 0 and offset 7
 //! of partition 2. A partition that is not listed has been read completely. The node keeps no state between requests.
 
-use chronik_sorted::SortedMap;
+use std::collections::BTreeMap;
 
 use crate::response::{HttpError, Status};
 
@@ -12,7 +12,7 @@ pub(super) fn encode(positions: impl Iterator<Item = (i32, i64)>) -> Option<Stri
     (!entries.is_empty()).then(|| entries.join("_"))
 }
 
-pub(super) fn decode(text: &str) -> Result<SortedMap<i32, i64>, HttpError> {
+pub(super) fn decode(text: &str) -> Result<BTreeMap<i32, i64>, HttpError> {
     let parse = |entry: &str| {
         let (partition, offset) = entry.split_once('.')?;
         Some((partition.parse().ok()?, offset.parse().ok()?))

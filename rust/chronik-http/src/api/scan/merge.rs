@@ -5,10 +5,9 @@
 //! not increase with the offset. A record's rank is therefore raised to that of the records before it in its partition.
 //! This keeps each partition in offset order, which lets a single offset per partition describe where to resume.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 
-use chronik_sorted::SortedMap;
 use chronik_wire::batch::{BatchError, BatchHeader, BatchView};
 use tokio::task::coop::consume_budget;
 use tokio::time::Instant;
@@ -77,7 +76,7 @@ struct PartitionScan {
 pub(super) struct Merge {
     order: Order,
     filter: Filter,
-    partitions: SortedMap<i32, PartitionScan>,
+    partitions: BTreeMap<i32, PartitionScan>,
     /// Sorted by rank; at most [`limits::RECORDS_MAX`].
     matches: Vec<Match>,
     decoded_bytes: usize,

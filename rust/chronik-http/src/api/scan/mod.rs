@@ -9,10 +9,10 @@ mod filter;
 mod merge;
 mod whole_key;
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use chronik_metadata::Topic;
-use chronik_sorted::SortedMap;
 use chronik_wire::batch::split_batches;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::NodeId;
@@ -46,12 +46,12 @@ pub(super) async fn scan_page(
     let resumed = resumed.map(|text| cursor::decode(&text)).transpose()?;
     let (offset, timestamp) = (request.number_param("offset")?, request.number_param("timestamp")?);
     let selected = selected_partitions(context, topic, request)?;
-    let mut failures = SortedMap::new();
+    let mut failures = BTreeMap::new();
     let logs = locate_partitions(context, topic, selected.clone(), timestamp, &mut failures).await;
 
     // A position is a boundary between offsets. A newest-first scan reads the offsets below it, and an
     // oldest-first scan those at and above it.
-    let positions: SortedMap<i32, i64> = selected
+    let positions: BTreeMap<i32, i64> = selected
         .map(|partition| {
             let position = match &resumed {
                 Some(resumed) => resumed.get(&partition).copied().unwrap_or(order.end_position()),
@@ -168,10 +168,10 @@ async fn locate_partitions(
     topic: &Topic,
     selected: Range<i32>,
     timestamp: Option<i64>,
-    failures: &mut SortedMap<i32, HttpError>,
-) -> SortedMap<i32, ReadablePartition> {
+    failures: &mut BTreeMap<i32, HttpError>,
+) -> BTreeMap<i32, ReadablePartition> {
     let error = |code| context.http_error(code, &format!("records of topic {}", topic.name));
-    let mut by_leader = SortedMap::<NodeId, Vec<i32>>::new();
+    let mut by_leader = BTreeMap::<NodeId, Vec<i32>>::new();
     for partition in partitions::statuses_for_topic(context, topic) {
         let index = partition.key.partition.0;
         match partition.leader {
@@ -180,9 +180,9 @@ async fn locate_partitions(
             None => drop(failures.insert(index, error(ErrorCode::LEADER_NOT_AVAILABLE))),
         }
     }
-    let mut logs = SortedMap::new();
+    let mut logs = BTreeMap::new();
     for (leader, mut led) in by_leader {
-        let mut offsets = SortedMap::<i32, Vec<i64>>::new();
+        let mut offsets = BTreeMap::<i32, Vec<i64>>::new();
         for timestamp in [EARLIEST, LATEST].into_iter().chain(timestamp) {
             if led.is_empty() {
                 break;

@@ -4,8 +4,9 @@
 //! A large append keeps the caller's `Bytes`, so three replicas in one process share one payload. Small
 //! appends are packed into a slab. [`Content`] has no lock and no file name.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
-use chronik_sorted::SortedSet;
 use chronik_splitmix::SplitMix;
 use parking_lot::Mutex;
 
@@ -316,7 +317,7 @@ impl Content {
                 Undo::Truncate { .. } => None,
             })
             .collect();
-        let touched: SortedSet<u64> = overwrites
+        let touched: BTreeSet<u64> = overwrites
             .iter()
             .flat_map(|(start, end, _)| split_at_sectors(*start, *end))
             .map(|(from, _)| from - from % SECTOR_BYTES)
@@ -549,7 +550,7 @@ mod tests {
             content.sync();
             append(content, &[2; 2500]);
         });
-        let mut shapes = SortedSet::new();
+        let mut shapes = BTreeSet::new();
         for bytes in &torn {
             assert_eq!(&bytes[..700], &[1; 700][..]);
             for (from, to) in split_at_sectors(700, bytes.len() as u64) {
@@ -574,7 +575,7 @@ mod tests {
                 content.write_at(position, bytes);
             }
         });
-        let slots: SortedSet<(Vec<u8>, Vec<u8>)> =
+        let slots: BTreeSet<(Vec<u8>, Vec<u8>)> =
             torn.iter().map(|bytes| (bytes[..2].to_vec(), bytes[512..].to_vec())).collect();
         assert_eq!(
             slots.len(),

@@ -3,9 +3,9 @@
 //!
 //! A partition's directory has only a few files, so its entries are stored in a vector instead of a map.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use chronik_sorted::SortedMap;
 use chronik_splitmix::SplitMix;
 use parking_lot::Mutex;
 
@@ -79,7 +79,7 @@ fn apply_operation(names: &mut DirectoryEntries, operation: &DirectoryOperation)
 /// All directories of a disk.
 #[derive(Debug, Default)]
 pub(super) struct DirectoryTree {
-    dirs: SortedMap<Box<str>, Directory>,
+    dirs: BTreeMap<Box<str>, Directory>,
 }
 
 impl DirectoryTree {

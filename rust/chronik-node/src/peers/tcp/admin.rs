@@ -5,12 +5,12 @@
 //! closed, unless it continues as in `backup` or `kafka`. This module defines their size-limited wire format and the
 //! client side. The server side is in `inbound_handlers`.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::time::Duration;
 
 use chronik_log::InitialMembers;
 use chronik_log::limits::IDENTITY_MEMBERS_MAX;
-use chronik_sorted::SortedMap;
 use chronik_wire::codec::{DecodeError, Reader};
 use chronik_wire::coded::formats::{AtMost, Short};
 use chronik_wire::coded::{Coded, Format, coded_enum};
@@ -50,7 +50,7 @@ pub(crate) enum AdminResponse {
         /// The disks that the cluster was bootstrapped with.
         initial_members: InitialMembers,
         /// The `host:port` of every node's peer listener, except that of the responding node.
-        nodes: SortedMap<NodeId, String>,
+        nodes: BTreeMap<NodeId, String>,
     },
     /// The response to `Remove` and `FinishRemoval` when the node is no longer a member.
     Removed,
@@ -100,10 +100,10 @@ impl Format<Vec<String>> for ShortStrings {
     }
 }
 
-impl Format<SortedMap<NodeId, String>> for ShortStrings {
+impl Format<BTreeMap<NodeId, String>> for ShortStrings {
     const BYTES_MIN: usize = 4;
 
-    fn put(value: &SortedMap<NodeId, String>, out: &mut Vec<u8>) {
+    fn put(value: &BTreeMap<NodeId, String>, out: &mut Vec<u8>) {
         (value.len() as u32).put(out);
         for (node, text) in value {
             node.put(out);
@@ -111,7 +111,7 @@ impl Format<SortedMap<NodeId, String>> for ShortStrings {
         }
     }
 
-    fn get(from: &mut Reader) -> Result<SortedMap<NodeId, String>, DecodeError> {
+    fn get(from: &mut Reader) -> Result<BTreeMap<NodeId, String>, DecodeError> {
         (0..from.read_u32()?).map(|_| Ok((NodeId::get(from)?, Short::get(from)?))).collect()
     }
 }
@@ -267,7 +267,7 @@ mod tests {
         assert_eq!(bytes, b"\0\0\0\x05\x02\0\0\0\x04");
         bytes.clear();
         let initial_members = InitialMembers::from([(NodeId(1), DirectoryId(5))]);
-        let nodes = SortedMap::from([(NodeId(2), "h:1".to_owned())]);
+        let nodes = BTreeMap::from([(NodeId(2), "h:1".to_owned())]);
         run(AdminResponse::Members { initial_members, nodes }.send(&mut bytes)).unwrap();
         assert_eq!(bytes[..13], *b"\0\0\0\x26\0\0\0\0\x01\0\0\0\x01");
         assert_eq!(bytes[13..29], 5_u128.to_be_bytes());

@@ -5,6 +5,7 @@
 //! read. Both sides prove that they know the secret, as peers do. The caller then names the node whose
 //! [session](super::backup) it requests.
 
+use std::collections::BTreeMap;
 use std::io::{self, Write};
 use std::mem::DropGuard;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -13,7 +14,6 @@ use std::rc::{Rc, Weak};
 use std::sync::Arc;
 
 use chronik_broker::security::SharedSecret;
-use chronik_sorted::SortedMap;
 use chronik_wire::coded::Coded;
 use chronik_wire::messages::describe_log_dirs::Finding;
 use chronik_wire::types::NodeId;
@@ -155,7 +155,7 @@ async fn serve(
     let (is_local, peers) = (hosted.node == node, hosted.peers.borrow().clone());
     hosted.scope.spawn(async move {
         let _slot = slot;
-        let nodes = peers.as_ref().map_or_else(SortedMap::new, |peers| peers.member_addresses());
+        let nodes = peers.as_ref().map_or_else(BTreeMap::new, |peers| peers.member_addresses());
         let target = match peers {
             _ if is_local => BackupTarget::own(node, &shard),
             Some(peers) => peers.relay_backup(node).await,
@@ -163,7 +163,7 @@ async fn serve(
                 Err(format!("it is stopped, or node {own} has no Raft listener through which to reach it"))
             }
         };
-        let accepted = AdminResponse::Members { initial_members: SortedMap::new(), nodes };
+        let accepted = AdminResponse::Members { initial_members: BTreeMap::new(), nodes };
         if let Err(error) = BackupTarget::serve(target, accepted, &mut stream).await {
             tracing::debug!(%error, "backup session ended");
         }

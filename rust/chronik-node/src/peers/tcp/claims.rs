@@ -137,7 +137,7 @@ impl Peers {
 
 #[cfg(test)]
 mod tests {
-    use chronik_sorted::SortedMap;
+    use std::collections::BTreeMap;
 
     use super::super::testing::{
         CLOSED_PORT, PEER, TestNode, accept_as_peer, bind_peer_listener, is_closed, peer_handshake, run,
@@ -168,7 +168,7 @@ mod tests {
     fn dialed_process_does_not_displace_a_peer_that_is_sending() {
         run(async {
             let (listener, addresses) = bind_peer_listener().await;
-            let node = TestNode::start(SortedMap::from([(PEER, CLOSED_PORT.to_owned())])).await;
+            let node = TestNode::start(BTreeMap::from([(PEER, CLOSED_PORT.to_owned())])).await;
             let original = Handshake { address: addresses[&PEER].clone(), ..peer_handshake(5) };
             let (_, inbound) = node.connect_as_peer(original).await;
             let peer = node.peers.outbound(PEER).unwrap();

@@ -209,11 +209,11 @@ async fn wait_until_unusable(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::collections::BTreeMap;
     use std::time::Duration;
 
     use bytes::Bytes;
     use chronik_broker::{NodeMessage, PeerMessage};
-    use chronik_sorted::SortedMap;
     use chronik_transport::peers::SendMode;
 
     use super::super::testing::{
@@ -302,7 +302,7 @@ mod tests {
     fn advertised_address_is_used_when_the_configured_one_is_stale() {
         run(async {
             let (peer_listener, _) = bind_peer_listener().await;
-            let node = TestNode::start(SortedMap::from([(PEER, CLOSED_PORT.to_owned())])).await;
+            let node = TestNode::start(BTreeMap::from([(PEER, CLOSED_PORT.to_owned())])).await;
             let address = peer_listener.local_addr().unwrap().to_string();
             let (_, _inbound) = node.connect_as_peer(Handshake { address, ..peer_handshake(5) }).await;
             let _dialed = accept_as_peer(&peer_listener, 5).await;

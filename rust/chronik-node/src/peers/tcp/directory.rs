@@ -4,12 +4,12 @@
 //! the metadata: it dials each registered node, adding the registered address to the candidates, and
 //! disconnects from each removed node.
 
+use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::Arc;
 
 use chronik_broker::NodeState;
 use chronik_metadata::MetaImage;
-use chronik_sorted::SortedSet;
 use chronik_wire::types::NodeId;
 
 use super::addresses::AddressSource;
@@ -23,7 +23,7 @@ use crate::shard::task_scope::TaskScope;
 pub(crate) async fn keep_peers_in_sync(peers: Rc<Peers>, state: Arc<NodeState>, scope: Rc<TaskScope>) {
     scope.spawn(discover_peers(Rc::clone(&peers), Arc::clone(&state), Rc::clone(&scope)));
     let mut images = state.subscribe_image();
-    let mut registered = SortedSet::new();
+    let mut registered = BTreeSet::new();
     loop {
         let image = Arc::clone(&images.borrow_and_update());
         peers.sync_with_metadata(&state, &image, &mut registered, &scope);
@@ -38,7 +38,7 @@ impl Peers {
         self: &Rc<Self>,
         state: &NodeState,
         image: &MetaImage,
-        registered: &mut SortedSet<NodeId>,
+        registered: &mut BTreeSet<NodeId>,
         scope: &Rc<TaskScope>,
     ) {
         self.cluster_id.set(image.cluster_id.as_deref().map_or(0, hash_identifier));

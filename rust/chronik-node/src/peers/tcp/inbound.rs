@@ -274,8 +274,9 @@ fn deliver_frames(
 mod tests {
     use super::*;
 
+    use std::collections::BTreeMap;
+
     use chronik_log::StoredLevels;
-    use chronik_sorted::SortedMap;
     use chronik_wire::level::{Level, LevelSupport};
     use tokio::net::TcpListener;
 
@@ -288,7 +289,7 @@ mod tests {
     fn new_inbound_connection_closes_the_previous_one() {
         run(async {
             // Nothing listens at the peer's address, so there are only inbound connections.
-            let node = TestNode::start(SortedMap::from([(PEER, CLOSED_PORT.to_owned())])).await;
+            let node = TestNode::start(BTreeMap::from([(PEER, CLOSED_PORT.to_owned())])).await;
             let (_, mut previous) = node.connect_as_peer(peer_handshake(5)).await;
             for incarnation in 6..10 {
                 let (_, next) = node.connect_as_peer(peer_handshake(incarnation)).await;
@@ -305,7 +306,7 @@ mod tests {
     #[test]
     fn the_previous_release_is_disconnected_and_rejected_once_the_next_level_is_required() {
         run(async {
-            let node = TestNode::start(SortedMap::from([(PEER, CLOSED_PORT.to_owned())])).await;
+            let node = TestNode::start(BTreeMap::from([(PEER, CLOSED_PORT.to_owned())])).await;
             let old = Handshake {
                 support: LevelSupport { max: Level::OLDEST, ..LevelSupport::CURRENT },
                 ..peer_handshake(5)
@@ -330,7 +331,7 @@ mod tests {
     #[test]
     fn joining_node_is_dialed_only_while_it_stays_connected() {
         run(async {
-            let node = TestNode::start(SortedMap::new()).await;
+            let node = TestNode::start(BTreeMap::new()).await;
             let (_, mut without_address) =
                 node.connect_as_peer(Handshake { address: String::new(), ..peer_handshake(5) }).await;
             assert!(is_closed(&mut without_address).await, "an unknown node without an address is rejected");
@@ -359,7 +360,7 @@ mod tests {
     #[test]
     fn removed_node_is_notified_and_may_return_as_a_new_incarnation() {
         run(async {
-            let node = TestNode::start(SortedMap::from([(PEER, CLOSED_PORT.to_owned())])).await;
+            let node = TestNode::start(BTreeMap::from([(PEER, CLOSED_PORT.to_owned())])).await;
             let (theirs, mut stream) = node.connect_as_peer(peer_handshake(5)).await;
             assert_eq!(theirs.admission, Admission::Accepted);
             wait_until(|| node.peers.known.borrow()[&PEER].incarnation.get() == Some(5)).await;
@@ -378,7 +379,7 @@ mod tests {
     #[test]
     fn id_of_removed_node_that_never_connected_can_be_reused() {
         run(async {
-            let node = TestNode::start(SortedMap::from([(PEER, CLOSED_PORT.to_owned())])).await;
+            let node = TestNode::start(BTreeMap::from([(PEER, CLOSED_PORT.to_owned())])).await;
             node.peers.on_peer_removed(PEER);
             // A join request carries incarnation 0.
             let (theirs, _stream) =

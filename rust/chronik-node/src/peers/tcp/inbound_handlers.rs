@@ -3,11 +3,11 @@
 //! An unknown node is admitted as a joining node if it advertises an address. A known node that advertises a
 //! new address has moved, because `claims` has already rejected a second process with its ID.
 
+use std::collections::BTreeMap;
 use std::rc::{Rc, Weak};
 use std::time::Duration;
 
 use chronik_broker::{ControllerError, RemovalError};
-use chronik_sorted::SortedMap;
 use chronik_wire::level::Level;
 use chronik_wire::types::NodeId;
 
@@ -141,7 +141,7 @@ impl Peers {
     }
 
     /// Returns the addresses of the other members.
-    pub(super) fn member_addresses(&self) -> SortedMap<NodeId, String> {
+    pub(super) fn member_addresses(&self) -> BTreeMap<NodeId, String> {
         let known = self.known.borrow();
         let joining = self.joining.borrow();
         let members = known.iter().filter(|(node, _)| !joining.contains(node));

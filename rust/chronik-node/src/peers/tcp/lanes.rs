@@ -10,12 +10,12 @@
 //! reordering that a change between the two causes.
 
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::pin::pin;
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
 
 use chronik_broker::{LocalFuture, PeerMessage};
-use chronik_sorted::SortedMap;
 use chronik_transport::peers::SendMode;
 use chronik_transport::peers::SendQueue;
 use chronik_wire::types::NodeId;
@@ -36,7 +36,7 @@ use crate::system::polling::poll_only_when_woken;
 
 /// The open outbound lanes of one node on one shard, by peer.
 #[derive(Default)]
-pub(crate) struct Lanes(RefCell<SortedMap<NodeId, Rc<Sender>>>);
+pub(crate) struct Lanes(RefCell<BTreeMap<NodeId, Rc<Sender>>>);
 
 /// What remains to be done with a message that was offered to a lane.
 #[expect(clippy::large_enum_variant, reason = "a value is matched immediately, and boxing would allocate")]

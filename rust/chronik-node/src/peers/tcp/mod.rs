@@ -32,6 +32,7 @@ mod stream;
 mod testing;
 
 use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
 use std::time::Duration;
@@ -39,7 +40,6 @@ use std::time::Duration;
 use chronik_broker::BrokerConfig;
 use chronik_broker::PeerMessage;
 use chronik_log::{InitialMembers, StoredLevels};
-use chronik_sorted::{SortedMap, SortedSet};
 use chronik_transport::peers::SendMode;
 use chronik_transport::peers::SendQueue;
 use chronik_wire::level::LevelSupport;
@@ -70,10 +70,10 @@ pub(crate) struct PeersConfig {
     /// The `host:port` that this node advertises to its peers.
     pub(crate) own_address: String,
     /// The configured `host:port` of each other node's peer listener.
-    pub(crate) addresses: SortedMap<NodeId, String>,
+    pub(crate) addresses: BTreeMap<NodeId, String>,
     /// The `host:port` of the peer listeners of other nodes that were known at startup, for example from a
     /// join response.
-    pub(crate) contacts: SortedMap<NodeId, String>,
+    pub(crate) contacts: BTreeMap<NodeId, String>,
     /// The `host:port` of peer listeners of the running cluster that this node joins. Their node IDs are not
     /// known in advance.
     pub(crate) join_addresses: Vec<String>,
@@ -109,13 +109,13 @@ pub(crate) struct Peers {
     counters: Arc<IoCounters>,
     /// Shard 0, on which this runs.
     shard: Weak<Shard>,
-    known: RefCell<SortedMap<NodeId, KnownPeer>>,
+    known: RefCell<BTreeMap<NodeId, KnownPeer>>,
     /// Nodes that have connected but are not registered in the metadata yet.
-    joining: RefCell<SortedSet<NodeId>>,
+    joining: RefCell<BTreeSet<NodeId>>,
     /// Removed nodes, each with the incarnation that last connected, so that this incarnation can be notified
     /// of its removal. A node that never connected is not recorded: it may be dead, and a new node may reuse
     /// its ID.
-    removed: RefCell<SortedMap<NodeId, u64>>,
+    removed: RefCell<BTreeMap<NodeId, u64>>,
     /// The hash of the cluster ID in the metadata, or 0 while it is unknown.
     cluster_id: Cell<u128>,
     /// The nodes and disks with which the cluster was bootstrapped.

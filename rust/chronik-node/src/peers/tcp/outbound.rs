@@ -2,10 +2,10 @@
 //! `dialer` connects to those addresses and drains the queue.
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use chronik_broker::PeerProcess;
-use chronik_sorted::SortedMap;
 use chronik_transport::peers::SendQueue;
 use chronik_wire::types::NodeId;
 use tokio::sync::{Notify, watch};
@@ -29,7 +29,7 @@ pub(crate) struct Outbound {
     pub(super) peer: NodeId,
     pub(super) addresses: RefCell<PeerAddresses>,
     pub(super) process: RefCell<PeerProcess>,
-    conflicts_logged_at: RefCell<SortedMap<IdConflict, Instant>>,
+    conflicts_logged_at: RefCell<BTreeMap<IdConflict, Instant>>,
     pub(super) sender: Sender,
     /// Notified when the peer connects to this node, so that the dialer can skip its backoff.
     pub(super) peer_seen: Notify,

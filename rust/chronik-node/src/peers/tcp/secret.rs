@@ -114,7 +114,8 @@ fn generate_nonce() -> [u8; NONCE_BYTES] {
 
 #[cfg(test)]
 mod tests {
-    use chronik_sorted::SortedMap;
+    use std::collections::BTreeMap;
+
     use tokio::io::duplex;
 
     use super::super::testing::{PEER, TestNode, peer_handshake, run, wait_until};
@@ -181,7 +182,7 @@ mod tests {
             let [optional, required] = [false, true]
                 .map(|is_required| PeerSecurity { secret: Some(secret("tiger", is_required)), tls: None });
             // A listener without a secret can be dialed only while the secret is optional.
-            let unsecured_node = TestNode::start(SortedMap::new()).await;
+            let unsecured_node = TestNode::start(BTreeMap::new()).await;
             let address = unsecured_node.address.to_string();
             assert!(dial::dial(&address, &own, &optional).await.is_ok());
             assert!(dial::dial(&address, &own, &required).await.is_err());

@@ -6,11 +6,11 @@
 //!
 //! Tests: tests/server/test_security.py.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::SystemTime;
 
 use chronik_broker::security::SharedSecret;
-use chronik_sorted::SortedMap;
 use rustls::pki_types::ServerName;
 use tokio::net::TcpStream;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
@@ -48,7 +48,7 @@ impl PeerSecurity {
     ///
     /// # Errors
     /// A setting is missing or invalid, or a file cannot be loaded.
-    pub(crate) fn read(config: &SortedMap<String, String>) -> Result<PeerSecurity, String> {
+    pub(crate) fn read(config: &BTreeMap<String, String>) -> Result<PeerSecurity, String> {
         // Trim values as the configuration catalogue does, so that a caller that bypasses it gets the same
         // secret as the nodes.
         let option = |name: &str| config.get(name).map(|text| text.trim()).filter(|text| !text.is_empty());

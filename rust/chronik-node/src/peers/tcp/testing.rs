@@ -1,12 +1,12 @@
 //! Test helpers that run a node's peer connections without the rest of the node. The test itself acts as the
 //! peer.
 
+use std::collections::BTreeMap;
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
 use std::time::Duration;
 
 use chronik_log::StoredLevels;
-use chronik_sorted::SortedMap;
 use chronik_wire::level::{Level, LevelSupport};
 use chronik_wire::types::NodeId;
 use tokio::io::AsyncReadExt;
@@ -54,12 +54,12 @@ pub(super) struct TestNode {
 
 impl TestNode {
     /// Starts a node with the given peer addresses, and an inactivity timeout that no test reaches.
-    pub(super) async fn start(addresses: SortedMap<NodeId, String>) -> TestNode {
+    pub(super) async fn start(addresses: BTreeMap<NodeId, String>) -> TestNode {
         TestNode::start_with_timeout(addresses, 10 * TEST_TIMEOUT).await
     }
 
     pub(super) async fn start_with_timeout(
-        addresses: SortedMap<NodeId, String>,
+        addresses: BTreeMap<NodeId, String>,
         inactivity_timeout: Duration,
     ) -> TestNode {
         TestNode::start_with_options(addresses, inactivity_timeout, PeerSecurity::default()).await
@@ -67,11 +67,11 @@ impl TestNode {
 
     /// Starts a node that has the given security settings and no configured peers.
     pub(super) async fn start_with_security(security: PeerSecurity) -> TestNode {
-        TestNode::start_with_options(SortedMap::new(), 10 * TEST_TIMEOUT, security).await
+        TestNode::start_with_options(BTreeMap::new(), 10 * TEST_TIMEOUT, security).await
     }
 
     async fn start_with_options(
-        addresses: SortedMap<NodeId, String>,
+        addresses: BTreeMap<NodeId, String>,
         inactivity_timeout: Duration,
         security: PeerSecurity,
     ) -> TestNode {
@@ -84,7 +84,7 @@ impl TestNode {
             incarnation: 1,
             own_address: address.to_string(),
             addresses,
-            contacts: SortedMap::new(),
+            contacts: BTreeMap::new(),
             join_addresses: Vec::new(),
             security,
             inactivity_timeout,
@@ -118,10 +118,10 @@ impl TestNode {
 }
 
 /// Returns a listener for the test peer, and the configured addresses that point to it.
-pub(super) async fn bind_peer_listener() -> (TcpListener, SortedMap<NodeId, String>) {
+pub(super) async fn bind_peer_listener() -> (TcpListener, BTreeMap<NodeId, String>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
-    (listener, SortedMap::from([(PEER, address)]))
+    (listener, BTreeMap::from([(PEER, address)]))
 }
 
 /// Accepts the node's next outbound connection that is not a probe, and completes the handshake as the peer with the

@@ -4,6 +4,7 @@
 //! panic. If no file was corrupted, the compacted log must keep the latest record of every key, contain no
 //! record that was not written, be readable to its end, and reopen with the same content.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -12,7 +13,6 @@ use chronik_log::{
     Disk, Entry, EntryKind, HardState, Index, LogConfig, LogError, MemDisk, Offset, PartitionLog, Snapshot,
     Term,
 };
-use chronik_sorted::SortedMap;
 use chronik_wire::batch::{BatchBuilder, BatchView, Compression, Record};
 
 use crate::FuzzOutcome;
@@ -28,7 +28,7 @@ const STEPS_MAX: usize = 10_000;
 #[derive(Default)]
 struct WrittenLog {
     /// The records that can be decoded, by offset.
-    records: SortedMap<i64, Record>,
+    records: BTreeMap<i64, Record>,
     /// Whether some batch has records that cannot be decoded. If so, the checks on keys are skipped.
     unreadable: bool,
     /// The end offset of each batch.
@@ -191,7 +191,7 @@ fn run_compaction(
 /// latest record of each key unless that is an expired tombstone.
 fn check_compacted_log(log: &PartitionLog, plan: CompactionPlan, written: &WrittenLog) {
     let mut from = log.log_start();
-    let mut remaining: SortedMap<i64, Record> = SortedMap::new();
+    let mut remaining: BTreeMap<i64, Record> = BTreeMap::new();
     while from < log.log_end() {
         let read = log.read(from, log.log_end(), 300, true).expect("an intact log can be read");
         assert!(read.next_offset > from, "a read at {from} made no progress");
@@ -211,7 +211,7 @@ fn check_compacted_log(log: &PartitionLog, plan: CompactionPlan, written: &Writt
     }
     let aborted =
         |offset: i64| written.aborted.iter().any(|range| range.first.0 <= offset && offset <= range.last.0);
-    let mut newest = SortedMap::new();
+    let mut newest = BTreeMap::new();
     for (offset, record) in written.records.range(..plan.up_to.0).filter(|(offset, _)| !aborted(**offset)) {
         newest.insert(record.key.clone(), (*offset, record.value.is_some()));
     }

@@ -1,11 +1,12 @@
 //! Fuzzes the server's configuration: the file, environment variables and flags. Any input must yield either
 //! consistent settings or a non-empty list of errors.
 
+use std::collections::BTreeMap;
+
 use chronik_node::{DirectoryContents, config_catalogue};
 use chronik_server::settings::{ConfigInputs, Settings, format_errors};
 use chronik_server::table::format_settings_table;
 use chronik_server::{check_kafka_key, env};
-use chronik_sorted::SortedMap;
 
 use crate::FuzzOutcome;
 
@@ -34,8 +35,8 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
     let text = String::from_utf8_lossy(data);
     let mut parts = text.split(SEPARATOR);
     let file = parts.next().unwrap_or_default();
-    let environment: SortedMap<String, String> = parse_pairs(parts.next().unwrap_or_default()).collect();
-    let flags: SortedMap<&'static str, String> = parse_pairs(parts.next().unwrap_or_default())
+    let environment: BTreeMap<String, String> = parse_pairs(parts.next().unwrap_or_default()).collect();
+    let flags: BTreeMap<&'static str, String> = parse_pairs(parts.next().unwrap_or_default())
         .filter_map(|(name, value)| Some((*FLAGS.iter().find(|flag| **flag == name)?, value)))
         .collect();
     let inputs = ConfigInputs {

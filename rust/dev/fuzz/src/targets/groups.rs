@@ -1,6 +1,7 @@
 //! Fuzzes the group coordinator's state with `__consumer_offsets` records, transaction markers and snapshots,
 //! and activates a coordinator on the result.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -11,7 +12,6 @@ use chronik_coordinator::groups::{
     Caller, GroupCall, GroupRequest, Groups, GroupsConfig, GroupsState, ShareInitReport,
 };
 use chronik_metadata::MetaImage;
-use chronik_sorted::SortedMap;
 use chronik_wire::messages::group_records::ShareTopicPartitions;
 use chronik_wire::messages::join_group::JoinGroupRequestProtocol;
 use chronik_wire::messages::offset_commit::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
@@ -103,7 +103,7 @@ fn activate_and_expire_sessions(state: &GroupsState) {
 }
 
 fn config_without_rebalance_delay() -> GroupsConfig {
-    let static_configs = SortedMap::from([("group.initial.rebalance.delay.ms".to_owned(), "0".to_owned())]);
+    let static_configs = BTreeMap::from([("group.initial.rebalance.delay.ms".to_owned(), "0".to_owned())]);
     GroupsConfig::from_image(&Arc::new(MetaImage::default()), NodeId(1), &static_configs)
 }
 

@@ -1,12 +1,12 @@
 //! Fuzzes HTTP requests, up to and including their authentication. Every response must be well formed, and no
 //! client may get data without the password.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use chronik_broker::security::{Mechanism, SaslSettings, Secret};
 use chronik_broker::{Histogram, NodeState};
 use chronik_http::{Activity, BrokerTask, Endpoints, LocalNode, Site};
-use chronik_sorted::SortedMap;
 
 use super::broker::node::Node;
 use crate::FuzzOutcome;
@@ -25,7 +25,7 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
         mechanisms: vec![Mechanism::Plain, Mechanism::OauthBearer],
         plain_users: [("alice".to_owned(), Secret::new("tiger"))].into(),
         token_rules: None,
-        reauthentication_ms: SortedMap::new(),
+        reauthentication_ms: BTreeMap::new(),
         failure_delay_ms: 0,
     };
     let memory = Arc::clone(&state.config.memory);
@@ -88,7 +88,7 @@ impl LocalNode for NodeWithoutShard {
         &self.0
     }
 
-    fn stats(&self) -> SortedMap<String, u64> {
+    fn stats(&self) -> BTreeMap<String, u64> {
         chronik_node::testing::initial_stats()
     }
 

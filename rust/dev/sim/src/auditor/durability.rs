@@ -5,8 +5,9 @@
 //! A node may lose entries that a new leader replaced, replicas that were deleted, reassigned or replaced by
 //! a new member, everything on a disk that was wiped or restored, and a corrupt metadata log if it suspends its votes.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use chronik_replica::{DurableResponse, Index, MemberId, Replica, ReplicaMessage, Term};
-use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::types::{NodeId, PartitionKey};
 
 /// The state that a replica must still have after its node restarts.
@@ -49,13 +50,13 @@ pub(super) struct DurabilityChecker {
     /// The candidate that each member voted for in each term. A vote for a second candidate is a violation
     /// even after a disk wipe. Once an operator has readmitted the wiped disk, its replica is a different
     /// member.
-    votes: SortedMap<(PartitionKey, MemberId, Term), NodeId>,
-    expected: SortedMap<(PartitionKey, NodeId), DurableState>,
+    votes: BTreeMap<(PartitionKey, MemberId, Term), NodeId>,
+    expected: BTreeMap<(PartitionKey, NodeId), DurableState>,
     /// Members whose disk was wiped, and which must not vote again. Their nodes may still vote in groups
     /// created later, where they have lost no state.
-    wiped: SortedSet<(PartitionKey, MemberId)>,
+    wiped: BTreeSet<(PartitionKey, MemberId)>,
     /// For the leader of each term, the last index of each term in its log when it was elected.
-    leader_logs: SortedMap<(PartitionKey, Term), SortedMap<Term, Index>>,
+    leader_logs: BTreeMap<(PartitionKey, Term), BTreeMap<Term, Index>>,
 }
 
 impl DurabilityChecker {

@@ -3,6 +3,7 @@
 //! When the directory of a replica disappears although its topic exists, another directory must have all records
 //! that the replica had applied. An unclean election is no excuse, because the files that it fences are kept.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use chronik_broker::stored::{directory_of_partition, partition_of_directory};
@@ -11,7 +12,6 @@ use chronik_log::{Disk, MemDisk, Offset, ReplicaId};
 use chronik_metadata::MetaImage;
 use chronik_metadata::limits::UNCLEAN_ELECTION_TERM_GAP;
 use chronik_replica::Replica;
-use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::types::{NodeId, PartitionKey};
 
 use crate::node::Node;
@@ -29,9 +29,9 @@ pub(crate) struct AppliedLog {
 /// What each replica directory has held.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LastCopies {
-    logs: SortedMap<NodeId, SortedMap<ReplicaId, AppliedLog>>,
+    logs: BTreeMap<NodeId, BTreeMap<ReplicaId, AppliedLog>>,
     /// The nodes that may have a directory without a replica. Only such a directory can be deleted.
-    watched: SortedSet<NodeId>,
+    watched: BTreeSet<NodeId>,
 }
 
 impl LastCopies {

@@ -1,8 +1,9 @@
 //! Tells from a client's own responses whether one of them continues the read of a backlog. Only such a response may
 //! leave partitions out, and it says nothing about them.
 
+use std::collections::BTreeMap;
+
 use chronik_history::{Isolation, Text};
-use chronik_sorted::SortedMap;
 use chronik_wire::messages::fetch::PartitionData;
 use chronik_wire::types::NodeId;
 
@@ -11,7 +12,7 @@ use super::requests::decode_visible_records;
 
 /// Where the last result of each partition at each node ended, if a size limit cut it short.
 #[derive(Default)]
-pub(super) struct Backlogs(SortedMap<(NodeId, Text), i64>);
+pub(super) struct Backlogs(BTreeMap<(NodeId, Text), i64>);
 
 impl Backlogs {
     /// Records the result of a fetch from `offset`, and returns whether it continues a read with records.

@@ -1,10 +1,10 @@
 //! A client's connections to the nodes. They encode requests and decode responses.
 
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use chronik_history::Text;
-use chronik_sorted::SortedMap;
 use chronik_wire::api::Request;
 use chronik_wire::header::{decode_response, request_frame};
 use chronik_wire::types::NodeId;
@@ -16,7 +16,7 @@ use crate::sockets::{CallError, ClientEnd, Listener};
 pub(super) struct Connections {
     env: Rc<Environment>,
     client_id: Text,
-    open: RefCell<SortedMap<(NodeId, Listener), Rc<ClientEnd>>>,
+    open: RefCell<BTreeMap<(NodeId, Listener), Rc<ClientEnd>>>,
 }
 
 impl Connections {

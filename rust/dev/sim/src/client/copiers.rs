@@ -2,10 +2,10 @@
 //! writes a copy of each record in the same transaction as its offset commit. Every record must be copied
 //! exactly once, whatever happens to the copiers and their coordinators.
 
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use chronik_history::{Call, EARLIEST, Isolation, Operation, Text, TxnOffsetCommitArgs};
-use chronik_sorted::SortedMap;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::add_offsets_to_txn::AddOffsetsToTxnRequest;
 use chronik_wire::types::NodeId;
@@ -51,7 +51,7 @@ pub(super) async fn run_copier(
             producer.client.back_off().await;
             continue;
         };
-        let mut positions: SortedMap<Text, i64> = SortedMap::new();
+        let mut positions: BTreeMap<Text, i64> = BTreeMap::new();
         let mut can_continue = true;
         while can_continue && !producer.client.is_closing() {
             match member.join_or_heartbeat().await {
@@ -91,7 +91,7 @@ async fn copy_batch(
     identity: &mut ProducerIdentity,
     partition: &TopicPartition,
     outputs: &[TopicPartition],
-    positions: &mut SortedMap<Text, i64>,
+    positions: &mut BTreeMap<Text, i64>,
 ) -> bool {
     let position = match positions.get(&partition.key) {
         Some(position) => *position,
@@ -244,7 +244,7 @@ pub(crate) async fn check_copies(
             replicas.iter().filter(move |(partition, _)| (&*partition.topic == COPIES_TOPIC) == copies);
         of_kind.filter_map(|(partition, nodes)| Some((partition, *nodes.first()?)))
     };
-    let mut copies: SortedMap<Text, u64> = SortedMap::new();
+    let mut copies: BTreeMap<Text, u64> = BTreeMap::new();
     for (partition, node) in first_replicas(true) {
         for (_, value) in read_committed_records(&client, partition, node).await {
             *copies.entry(value).or_default() += 1;

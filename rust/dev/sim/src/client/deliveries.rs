@@ -3,8 +3,9 @@
 //! The history contains requests and responses. It shows neither the conclusions that a library draws from them nor the
 //! deliveries of a share group.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use chronik_history::{Call, Event, History, Operation, Record, Text};
-use chronik_sorted::{SortedMap, SortedSet};
 
 use super::TopicPartition;
 use super::batches::Batch;
@@ -26,7 +27,7 @@ struct PartitionDeliveries {
     /// The claims, each with the first value of its batch.
     claims: Vec<(Text, Claim)>,
     /// The values that a share consumer has received.
-    shared: SortedSet<Text>,
+    shared: BTreeSet<Text>,
     /// When the connections of share consumers failed during a fetch, in microseconds. As in Kafka, that may count as a
     /// delivery.
     lost_responses: Vec<u64>,
@@ -36,7 +37,7 @@ struct PartitionDeliveries {
 
 /// What the applications of a run were told, by partition key.
 #[derive(Default)]
-pub(super) struct Deliveries(SortedMap<Text, PartitionDeliveries>);
+pub(super) struct Deliveries(BTreeMap<Text, PartitionDeliveries>);
 
 impl Deliveries {
     fn of(&mut self, partition: &TopicPartition) -> &mut PartitionDeliveries {
@@ -91,7 +92,7 @@ impl Deliveries {
 #[derive(Default)]
 struct FinalLog {
     start: i64,
-    offsets: SortedMap<Text, SortedSet<i64>>,
+    offsets: BTreeMap<Text, BTreeSet<i64>>,
 }
 
 impl FinalLog {
@@ -146,14 +147,14 @@ impl PartitionDeliveries {
         delivery_limit: usize,
     ) -> Vec<Finding> {
         let mut findings = Vec::new();
-        let mut checked = SortedSet::new();
+        let mut checked = BTreeSet::new();
         for event in history.events.iter().filter(|event| self.share_start > 0 && event.key == *key) {
             let Operation::Send(Call { args, .. }) = &event.operation else { continue };
             let lost = self.lost_responses.iter().filter(|at_us| **at_us >= event.invoked_ns / 1_000).count();
             for value in
                 args.values.iter().filter(|value| !self.shared.contains(*value) && checked.insert(*value))
             {
-                let Some(&offset) = log.offsets.get(value).and_then(SortedSet::first) else { continue };
+                let Some(&offset) = log.offsets.get(value).and_then(BTreeSet::first) else { continue };
                 if !(log.start..self.share_start).contains(&offset) || lost >= delivery_limit {
                     continue;
                 }

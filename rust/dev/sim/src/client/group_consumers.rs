@@ -1,10 +1,10 @@
 //! Consumers that share partitions in a group. Some stall for longer than their session timeout and then try
 //! to commit, some disappear without leaving the group, and some leave it cleanly.
 
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use chronik_history::{EARLIEST, Text};
-use chronik_sorted::SortedMap;
 use chronik_wire::error_code::ErrorCode;
 
 use super::copiers::COPIERS_GROUP;
@@ -21,7 +21,7 @@ const STALL_US_MAX: u64 = 3_000_000;
 
 /// Reads the partitions assigned to `member` and commits its positions until the workload closes.
 pub(super) async fn consume(mut member: GroupMember) {
-    let mut positions: SortedMap<Text, i64> = SortedMap::new();
+    let mut positions: BTreeMap<Text, i64> = BTreeMap::new();
     while !member.client.is_closing() {
         match member.join_or_heartbeat().await {
             AssignmentStatus::Unchanged => {}
@@ -54,7 +54,7 @@ pub(super) async fn consume(mut member: GroupMember) {
 async fn fetch_and_commit(
     member: &mut GroupMember,
     partition: &TopicPartition,
-    positions: &mut SortedMap<Text, i64>,
+    positions: &mut BTreeMap<Text, i64>,
 ) {
     let position = match positions.get(&partition.key) {
         Some(position) => *position,

@@ -2,10 +2,10 @@
 //! offset of each partition, the violations that clients detect themselves, and coverage counters.
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use chronik_history::{Event, History, Operation, Status, Text};
-use chronik_sorted::SortedMap;
 use chronik_wire::types::NodeId;
 
 use super::deliveries::Deliveries;
@@ -31,9 +31,9 @@ pub(crate) struct Observations {
     history: RefCell<History>,
     pub(super) deliveries: RefCell<Deliveries>,
     /// The node that has acknowledged the latest writes at an ordinary address, by partition key.
-    leaders: RefCell<SortedMap<Text, ObservedLeader>>,
+    leaders: RefCell<BTreeMap<Text, ObservedLeader>>,
     /// The highest end offset that any response has shown, by partition key.
-    observed_end_offsets: RefCell<SortedMap<Text, i64>>,
+    observed_end_offsets: RefCell<BTreeMap<Text, i64>>,
     acknowledged: Cell<u64>,
     /// Number of fetches that have moved their client's position.
     pub(crate) advancing_fetches: Cell<u64>,
@@ -62,7 +62,7 @@ pub(super) struct PendingOperation {
 pub(crate) struct HistoryCheckpoint {
     event_count: usize,
     at_ns: u64,
-    observed_end_offsets: SortedMap<Text, i64>,
+    observed_end_offsets: BTreeMap<Text, i64>,
     schemas: SchemaLedger,
 }
 
@@ -199,7 +199,7 @@ impl Observations {
     }
 
     /// Returns how often clients encountered each rare path.
-    pub(crate) fn coverage_counts(&self) -> SortedMap<String, u64> {
+    pub(crate) fn coverage_counts(&self) -> BTreeMap<String, u64> {
         self.coverage.counts()
     }
 

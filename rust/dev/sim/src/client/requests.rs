@@ -1,8 +1,9 @@
 //! Builds requests for a single partition, and decodes fetched records. Where a request can identify a topic
 //! by name or by ID, both are set, and the request version determines which is encoded.
 
+use std::collections::BTreeSet;
+
 use chronik_history::{Record, Text};
-use chronik_sorted::SortedSet;
 use chronik_wire::batch::{BatchBuilder, BatchView, EndTransaction, split_batches};
 use chronik_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic, PartitionData};
 use chronik_wire::messages::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
@@ -146,7 +147,7 @@ pub(super) fn decode_visible_records(data: &PartitionData, offset: i64) -> (Vec<
 struct AbortedFilter {
     /// The first offset and producer ID of the aborted transactions not yet reached, in descending order.
     upcoming: Vec<(i64, i64)>,
-    producers: SortedSet<i64>,
+    producers: BTreeSet<i64>,
 }
 
 impl AbortedFilter {
@@ -154,7 +155,7 @@ impl AbortedFilter {
         let list = data.aborted_transactions.iter().flatten();
         let mut upcoming: Vec<_> = list.map(|aborted| (aborted.first_offset, aborted.producer_id)).collect();
         upcoming.sort_unstable_by(|one, other| other.cmp(one));
-        AbortedFilter { upcoming, producers: SortedSet::new() }
+        AbortedFilter { upcoming, producers: BTreeSet::new() }
     }
 
     /// Whether a batch is hidden from the application. It must be called for every batch, in offset order.

@@ -1,6 +1,7 @@
 //! What the Schema Registry's clients have learned, against which they check later responses.
 
-use chronik_sorted::{SortedMap, SortedSet};
+use std::collections::{BTreeMap, BTreeSet};
+
 use serde::Deserialize;
 
 /// A version as the registry reports it.
@@ -16,9 +17,9 @@ pub(super) struct SchemaVersion {
 pub(super) struct SchemaLedger {
     /// The registrations that were acknowledged, in that order.
     pub(super) acknowledged: Vec<SchemaVersion>,
-    schemas_by_id: SortedMap<i32, String>,
+    schemas_by_id: BTreeMap<i32, String>,
     /// The subjects and versions whose deletion was ever requested, whether or not it succeeded.
-    deletions: SortedSet<(String, i32)>,
+    deletions: BTreeSet<(String, i32)>,
 }
 
 impl SchemaLedger {

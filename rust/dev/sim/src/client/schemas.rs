@@ -9,8 +9,8 @@
 //! version therefore conflict, and only one of them may succeed.
 
 use std::cell::RefMut;
+use std::collections::BTreeSet;
 
-use chronik_sorted::SortedSet;
 use chronik_wire::types::NodeId;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -29,7 +29,7 @@ const REGISTRATION_INTERVAL_US: u64 = 50_000;
 
 #[derive(Deserialize)]
 struct Enum {
-    symbols: SortedSet<String>,
+    symbols: BTreeSet<String>,
 }
 
 #[derive(Deserialize)]
@@ -172,6 +172,6 @@ impl RegistryUser {
     }
 }
 
-fn symbols_of(version: &SchemaVersion) -> SortedSet<String> {
+fn symbols_of(version: &SchemaVersion) -> BTreeSet<String> {
     serde_json::from_str::<Enum>(&version.schema).expect("every schema is an enum").symbols
 }

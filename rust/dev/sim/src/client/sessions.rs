@@ -2,10 +2,10 @@
 //! response, the broker claims that the partition is unchanged. The reader records that claim as a response
 //! with the previous watermarks, unless the response continues a backlog.
 
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use chronik_history::{Call, FetchArgs, FetchResult, Isolation, Operation, Status, Text};
-use chronik_sorted::SortedMap;
 use chronik_wire::messages::fetch::{FetchRequest, PartitionData};
 
 use super::backlogs::Backlogs;
@@ -129,7 +129,7 @@ pub(super) async fn poll_with_fetch_session(client: Client, partitions: Rc<[Topi
         };
         session = response.session_id;
         epoch = if session == 0 { 0 } else { epoch + 1 };
-        let mut returned: SortedMap<(u128, i32), PartitionData> = response
+        let mut returned: BTreeMap<(u128, i32), PartitionData> = response
             .responses
             .into_iter()
             .flat_map(|topic| {

@@ -5,9 +5,9 @@
 //! They avoid the pinned addresses, which could forward the fetches of one read to different replicas.
 
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use chronik_sorted::SortedMap;
 use chronik_wire::batch::{BatchBuilder, split_batches};
 use chronik_wire::types::NodeId;
 
@@ -43,7 +43,7 @@ struct KeyHistory {
 /// The topic, and what has been written to it.
 pub(super) struct Table {
     partition: TopicPartition,
-    keys: RefCell<SortedMap<Vec<u8>, KeyHistory>>,
+    keys: RefCell<BTreeMap<Vec<u8>, KeyHistory>>,
 }
 
 impl Table {
@@ -58,7 +58,7 @@ impl Table {
     }
 
     /// Describes a key that is wrong in `read`, which should have the last record of each key below the offset `end`.
-    fn describe_wrong_key(&self, read: &SortedMap<Vec<u8>, Write>, end: i64) -> Option<String> {
+    fn describe_wrong_key(&self, read: &BTreeMap<Vec<u8>, Write>, end: i64) -> Option<String> {
         self.keys.borrow().iter().find_map(|(key, history)| {
             let written = history.acknowledged.iter().rfind(|write| write.offset < end)?;
             let found = read.get(key);
@@ -136,8 +136,8 @@ async fn read_table(
     client: &Client,
     partition: &TopicPartition,
     node: NodeId,
-) -> Option<(SortedMap<Vec<u8>, Write>, i64)> {
-    let (mut read, mut position) = (SortedMap::new(), 0);
+) -> Option<(BTreeMap<Vec<u8>, Write>, i64)> {
+    let (mut read, mut position) = (BTreeMap::new(), 0);
     let fetch_bytes = client.random.between(FETCH_BYTES.0, FETCH_BYTES.1) as i32;
     while !client.is_closing() {
         let mut request = build_fetch_request(partition, position, 0, "");

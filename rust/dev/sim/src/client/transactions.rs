@@ -2,12 +2,12 @@
 //! transaction (KIP-890), and the others keep their epoch. Some share their transactional ID with a second
 //! producer, and some abandon an open transaction as if they had crashed.
 
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use chronik_history::{
     BeginArgs, Call, EndArgs, InitArgs, InitResult, Isolation, Operation, Producer, Status, Text,
 };
-use chronik_sorted::SortedMap;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::add_partitions_to_txn::{AddPartitionsToTxnRequest, AddPartitionsToTxnTopic};
 use chronik_wire::messages::end_txn::{EndTxnRequest, EndTxnResponse};
@@ -42,7 +42,7 @@ const WORK_US_MAX: u64 = 200_000;
 pub(super) struct ProducerIdentity {
     pub(super) id: i64,
     pub(super) epoch: i16,
-    sequences: SortedMap<Text, i32>,
+    sequences: BTreeMap<Text, i32>,
 }
 
 /// The outcome of one step of a transaction.
@@ -167,7 +167,7 @@ impl TransactionalProducer {
         });
         self.handle_error(error_code);
         let identity =
-            ProducerIdentity { id: producer_id, epoch: producer_epoch, sequences: SortedMap::new() };
+            ProducerIdentity { id: producer_id, epoch: producer_epoch, sequences: BTreeMap::new() };
         error_code.is_none().then_some(identity)
     }
 
@@ -188,7 +188,7 @@ impl TransactionalProducer {
     async fn run_transaction(&mut self, identity: &mut ProducerIdentity) -> bool {
         let name = self.begin_transaction();
         let mut all_written = true;
-        let (mut added, mut starts) = (Vec::new(), SortedMap::new());
+        let (mut added, mut starts) = (Vec::new(), BTreeMap::new());
         for _ in 0..1 + self.client.random.below(4) {
             let Some(partition) = self.client.random.pick(&self.partitions).cloned() else { return false };
             let end = self.client.workload.observations.observed_end_offset(&partition);
@@ -343,7 +343,7 @@ impl TransactionalProducer {
                     *identity = ProducerIdentity {
                         id: producer_id,
                         epoch: producer_epoch,
-                        sequences: SortedMap::new(),
+                        sequences: BTreeMap::new(),
                     };
                 }
                 return true;

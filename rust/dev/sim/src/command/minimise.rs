@@ -1,10 +1,10 @@
 //! The `minimise` command, which shrinks a failing plan and saves it with its history and timeline.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use chronik_sim::{OutputMode, Plan, minimise, run};
-use chronik_sorted::SortedSet;
 
 use super::report::{print_findings, rerun_and_save_timeline, save_history, save_plan};
 use super::silence_panics;
@@ -38,7 +38,7 @@ impl Minimise {
         let finding = self.rule.as_ref().map_or(outcome.findings.first(), |rule| outcome.find(rule));
         let Some(finding) = finding else {
             let all = outcome.findings.iter().chain(&outcome.expected_failures);
-            let rules: SortedSet<_> = all.map(|finding| finding.label()).collect();
+            let rules: BTreeSet<_> = all.map(|finding| finding.label()).collect();
             let requested = self.rule.as_deref().unwrap_or("any rule");
             return Err(format!("the schedule does not violate {requested}; it violates {rules:?}"));
         };

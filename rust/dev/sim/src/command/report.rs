@@ -1,14 +1,14 @@
 //! Prints outcomes and totals, and writes the plan, history and timeline files of a failed schedule.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use chronik_sim::{Outcome, OutputMode, Plan, Totals, run};
-use chronik_sorted::SortedSet;
 
 /// Prints the first finding of each rule that a schedule has broken.
 pub(super) fn print_findings(outcome: &Outcome) {
-    let mut rules = SortedSet::new();
+    let mut rules = BTreeSet::new();
     for finding in outcome.findings.iter().filter(|finding| rules.insert(&finding.rule)) {
         println!("  {}", finding.to_string().replace('\n', "\n    "));
     }
@@ -19,7 +19,7 @@ pub(super) fn print_findings(outcome: &Outcome) {
 
 /// Prints the first finding of each known fault that the earlier schedules of a campaign have not shown.
 pub(super) fn print_new_known_faults(outcome: &Outcome, earlier: &Totals) {
-    let mut names: SortedSet<&str> = earlier.known_faults.keys().copied().collect();
+    let mut names: BTreeSet<&str> = earlier.known_faults.keys().copied().collect();
     for finding in outcome.expected_failures.iter().filter(|finding| names.insert(finding.label())) {
         println!("seed {} shows the known fault {}:", outcome.plan.seed, finding.label());
         println!("  {}", finding.to_string().replace('\n', "\n    "));

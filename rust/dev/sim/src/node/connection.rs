@@ -1,5 +1,6 @@
 //! Serves a client's connection with the production code, on the node's simulated clock.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -9,7 +10,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use chronik_broker::Connection;
 use chronik_broker::security::{Mechanism, SaslSettings};
-use chronik_sorted::SortedMap;
 use chronik_transport::connection::{BrokerService, DisconnectReason, Driver, PerConnectionLimits, serve};
 
 use super::request_watch::RunningRequest;
@@ -86,9 +86,9 @@ impl Driver for SimDriver {
 fn sasl_settings() -> Arc<SaslSettings> {
     Arc::new(SaslSettings {
         mechanisms: vec![Mechanism::Plain],
-        plain_users: SortedMap::new(),
+        plain_users: BTreeMap::new(),
         token_rules: None,
-        reauthentication_ms: SortedMap::new(),
+        reauthentication_ms: BTreeMap::new(),
         failure_delay_ms: 100,
     })
 }

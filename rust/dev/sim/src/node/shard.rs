@@ -2,12 +2,12 @@
 //! thread of its own.
 
 use std::cell::{Cell, Ref, RefCell};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
 use chronik_broker::{Broker, HostTask, Hosts, ShardSender};
 use chronik_replica::{Host, LogTask, LogTaskKind, Replica, TurnOutput};
-use chronik_sorted::SortedMap;
 use chronik_transport::connection::RequestBudget;
 use chronik_wire::types::PartitionKey;
 use parking_lot::Mutex;
@@ -32,7 +32,7 @@ pub(crate) struct Shard {
     pub(super) inbox: Arc<Inbox>,
     pub(super) budget: Rc<RequestBudget>,
     /// The background log tasks in progress, at most one per kind.
-    log_tasks: RefCell<SortedMap<LogTaskKind, LogTask>>,
+    log_tasks: RefCell<BTreeMap<LogTaskKind, LogTask>>,
 }
 
 impl Shard {

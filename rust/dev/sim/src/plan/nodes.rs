@@ -1,7 +1,8 @@
 //! Derives the configuration of the nodes from a plan.
 
+use std::collections::BTreeMap;
+
 use chronik_broker::{Profile, ProfileError};
-use chronik_sorted::SortedMap;
 use chronik_wire::types::NodeId;
 
 use super::{Balancing, ClusterPlan};
@@ -46,7 +47,7 @@ impl ClusterPlan {
 
     /// Returns the broker configuration. The coordinator topics have few partitions, so that groups and
     /// transactions share them, and session timeouts are short enough to expire within a schedule.
-    pub(crate) fn broker_config(&self, id: NodeId) -> SortedMap<String, String> {
+    pub(crate) fn broker_config(&self, id: NodeId) -> BTreeMap<String, String> {
         let segment_bytes = self.segment_bytes.max(COORDINATOR_SEGMENT_BYTES_MIN);
         // Replicate to every node, like all other topics, because two of five nodes may lose their disks.
         let replicas = self.nodes as u64;
@@ -67,7 +68,7 @@ impl ClusterPlan {
         // Anonymous clients are super users, so the authorizer restricts only authenticated clients.
         let authorizer = ("authorizer.class.name".to_owned(), "StandardAuthorizer".to_owned());
         let super_users = ("super.users".to_owned(), "User:ANONYMOUS".to_owned());
-        let mut config: SortedMap<_, _> = settings
+        let mut config: BTreeMap<_, _> = settings
             .into_iter()
             .map(|(key, value)| (key.to_owned(), value.to_string()))
             .chain([authorizer, super_users])

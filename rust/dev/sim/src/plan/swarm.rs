@@ -4,7 +4,7 @@
 //! wrong value. A swarm plan therefore starts from a standard plan, omits a random subset of its faults and clients, and
 //! adds a random subset of the features that standard plans lack. Many plans have only one kind of fault.
 
-use chronik_sorted::SortedMap;
+use std::collections::BTreeMap;
 
 use super::balancing::needs_unchanged_cluster;
 use super::conditions::draw_start_times;
@@ -61,7 +61,7 @@ impl Plan {
     }
 
     fn omit_faults(&mut self, keep_per_mille: u64, random: &mut Random) {
-        let mut is_kept = SortedMap::new();
+        let mut is_kept = BTreeMap::new();
         self.faults.retain(|fault| {
             // The steps of an upgrade depend on each other.
             matches!(

@@ -1,12 +1,12 @@
 //! Takes backups of a simulated cluster with the production code, while the cluster and its faults keep running.
 
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
 use chronik_broker::backup::{BackupRequest, BackupResponse, BackupSession};
 use chronik_recovery::{BackupNodes, PinnedReader};
-use chronik_sorted::SortedMap;
 use chronik_wire::types::{NodeId, Offset, PartitionKey};
 
 use super::Simulation;
@@ -23,13 +23,13 @@ const CALL_TIMEOUT_US: u64 = 10_000_000;
 /// The sessions of one backup. Each call runs the simulation until the nodes have responded.
 pub(super) struct SimulatedSessions<'a> {
     simulation: &'a mut Simulation,
-    sessions: SortedMap<NodeId, (Incarnation, Rc<BackupSession>)>,
+    sessions: BTreeMap<NodeId, (Incarnation, Rc<BackupSession>)>,
     random: Random,
 }
 
 impl<'a> SimulatedSessions<'a> {
     pub(super) fn new(simulation: &'a mut Simulation, random: Random) -> SimulatedSessions<'a> {
-        SimulatedSessions { simulation, sessions: SortedMap::new(), random }
+        SimulatedSessions { simulation, sessions: BTreeMap::new(), random }
     }
 
     /// Starts a request as a task of its node, so that it freezes and ends with the node.
@@ -80,8 +80,8 @@ impl BackupNodes for SimulatedSessions<'_> {
 
 impl Simulation {
     /// Returns the highest offset of each partition that a running replica knows to be committed.
-    pub(super) fn committed_ends(&self) -> SortedMap<PartitionKey, Offset> {
-        let mut ends = SortedMap::new();
+    pub(super) fn committed_ends(&self) -> BTreeMap<PartitionKey, Offset> {
+        let mut ends = BTreeMap::new();
         for (_, node) in self.servers.running() {
             for replica in node.replicas().iter() {
                 let end = ends.entry(replica.key()).or_insert(Offset::ZERO);

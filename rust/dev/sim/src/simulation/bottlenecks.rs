@@ -1,8 +1,9 @@
 //! Links with a limited bandwidth. Their messages wait in the production [`SendQueue`], which is charged to the sender's
 //! memory, merges appends and drops what does not fit. Urgent messages overtake the queue.
 
+use std::collections::BTreeMap;
+
 use chronik_broker::PeerMessage;
-use chronik_sorted::SortedMap;
 use chronik_transport::peers::{SendMode, SendQueue};
 use chronik_wire::types::NodeId;
 
@@ -23,8 +24,8 @@ struct Backlog {
 #[derive(Default)]
 pub(super) struct Bottlenecks {
     /// The bytes per second, by link and fault.
-    rates: SortedMap<(Link, usize), u64>,
-    backlogs: SortedMap<Link, Backlog>,
+    rates: BTreeMap<(Link, usize), u64>,
+    backlogs: BTreeMap<Link, Backlog>,
 }
 
 impl Bottlenecks {

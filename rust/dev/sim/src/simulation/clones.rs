@@ -7,12 +7,12 @@
 //! A copy that first calls while its original is unreachable is a node that has moved. The clone therefore makes its
 //! first call to a peer when that peer can reach the original. Later calls happen under any fault.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 
 use chronik_broker::{ClaimDecision, PeerMessage, PeerProcess};
 use chronik_log::MemDisk;
-use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::types::NodeId;
 
 use super::Simulation;
@@ -30,10 +30,10 @@ pub(super) struct ClonedNode {
     ignores_rejections: bool,
     next_heartbeat_us: u64,
     /// What the clone knows about each peer that it has called.
-    own_views: SortedMap<NodeId, PeerProcess>,
+    own_views: BTreeMap<NodeId, PeerProcess>,
     /// What each process of a peer knows about the cloned id.
-    peer_views: SortedMap<(NodeId, Incarnation), PeerProcess>,
-    admitted_by: SortedSet<NodeId>,
+    peer_views: BTreeMap<(NodeId, Incarnation), PeerProcess>,
+    admitted_by: BTreeSet<NodeId>,
 }
 
 impl ClonedNode {

@@ -6,10 +6,11 @@
 //! Crashes and cuts may still be active. The *true leader* of a group is a replica that leads and has working links to a
 //! majority of its voters. A partition without one is offline.
 
+use std::collections::BTreeMap;
+
 use chronik_broker::health::not_ready_reason;
 use chronik_metadata::MetaImage;
 use chronik_replica::{MemberId, Replica};
-use chronik_sorted::SortedMap;
 use chronik_wire::types::{LeaderEpoch, NodeId, PartitionKey};
 
 use super::links::Links;
@@ -27,8 +28,7 @@ struct Leadership {
 /// Describes the first disagreement of each kind. Returns nothing if the cluster has converged.
 pub(super) fn describe_disagreements(servers: &Servers, links: &Links) -> Vec<String> {
     let Some(image) = servers.newest_image() else { return Vec::new() };
-    let mut check =
-        Check { servers, links, image: &image, leaders: SortedMap::new(), found: SortedMap::new() };
+    let mut check = Check { servers, links, image: &image, leaders: BTreeMap::new(), found: BTreeMap::new() };
     let partitions = image.topics().flat_map(|topic| topic.keyed_partitions()).map(|(key, _)| key);
     let keys: Vec<PartitionKey> = [PartitionKey::META].into_iter().chain(partitions).collect();
     keys.iter().for_each(|key| check.check_group(*key));
@@ -48,9 +48,9 @@ struct Check<'a> {
     /// The newest image of any node.
     image: &'a MetaImage,
     /// The state of each true leader.
-    leaders: SortedMap<PartitionKey, Leadership>,
+    leaders: BTreeMap<PartitionKey, Leadership>,
     /// The first disagreement of each kind.
-    found: SortedMap<&'static str, String>,
+    found: BTreeMap<&'static str, String>,
 }
 
 impl Check<'_> {

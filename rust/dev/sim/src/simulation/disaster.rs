@@ -5,6 +5,7 @@
 //! handshake, so the old members do not return.
 
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::error::Error;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -16,7 +17,6 @@ use chronik_log::{Disk, FrozenLog, LogConfig, MemDisk, PartitionLog, UnsyncedPol
 use chronik_recovery::{
     Backup, BackupReader, Inventory, NewCluster, Progress, Source, Survivors, begin_restore, restore,
 };
-use chronik_sorted::SortedMap;
 use chronik_wire::types::{DirectoryId, NodeId, PartitionKey};
 
 use super::Simulation;
@@ -324,8 +324,8 @@ fn new_cluster(node: NodeId, now_ms: i64, random: &mut Random) -> NewCluster {
 }
 
 /// Returns the last Raft index and the readable batches of each log but the metadata's.
-fn read_batches(disk: &MemDisk) -> Checked<SortedMap<String, (u64, Vec<Bytes>)>> {
-    let mut logs = SortedMap::new();
+fn read_batches(disk: &MemDisk) -> Checked<BTreeMap<String, (u64, Vec<Bytes>)>> {
+    let mut logs = BTreeMap::new();
     let is_partition =
         |dir: &String| partition_of_directory(dir).is_some_and(|(key, _)| key != PartitionKey::META);
     for dir in disk.list_dirs()?.into_iter().filter(is_partition) {

@@ -1,6 +1,7 @@
 //! Conditions that must hold while an operator's action is the only fault in the cluster.
 
-use chronik_sorted::SortedSet;
+use std::collections::BTreeSet;
+
 use chronik_wire::types::{NodeId, PartitionKey};
 
 use super::servers::Servers;
@@ -14,7 +15,7 @@ const VOTERS_MIN: usize = 3;
 /// An expectation that is checked repeatedly until its fault ends.
 pub(super) enum Expectation {
     /// A node with a full disk transfers the leadership of the partitions that it led.
-    TransfersLeadership { full: NodeId, still_led: SortedSet<PartitionKey> },
+    TransfersLeadership { full: NodeId, still_led: BTreeSet<PartitionKey> },
     /// No group is left without a live majority while this node is down.
     KeepsMajority { down: NodeId },
 }

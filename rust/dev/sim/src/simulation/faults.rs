@@ -9,8 +9,9 @@ mod releases;
 mod targets;
 mod volumes;
 
+use std::collections::BTreeMap;
+
 use chronik_log::{DiskImage, UnsyncedPolicy};
-use chronik_sorted::SortedMap;
 use chronik_wire::level::Level;
 use chronik_wire::types::NodeId;
 
@@ -28,13 +29,13 @@ pub(super) use releases::check_release_compatibility;
 #[derive(Default)]
 pub(super) struct FaultState {
     /// The nodes that each active fault affects.
-    victims: SortedMap<usize, Vec<NodeId>>,
+    victims: BTreeMap<usize, Vec<NodeId>>,
     /// How often each kind took effect.
-    counts: SortedMap<&'static str, u64>,
+    counts: BTreeMap<&'static str, u64>,
     /// The snapshot step that a `Rewind` fault has requested.
     pending_rewind: Option<RewindStep>,
     /// The copies of disks that faults will restore when they end.
-    disk_copies: SortedMap<usize, DiskImage>,
+    disk_copies: BTreeMap<usize, DiskImage>,
     /// The expectation of the only active fault. It is dropped when another fault begins.
     expectation: Option<(usize, Expectation)>,
     /// Whether a disk was restored while the other nodes could not supply its lost data, so that acknowledged
@@ -56,7 +57,7 @@ impl FaultState {
     }
 
     /// Returns how often each kind of fault took effect.
-    pub(super) fn counts(&self) -> &SortedMap<&'static str, u64> {
+    pub(super) fn counts(&self) -> &BTreeMap<&'static str, u64> {
         &self.counts
     }
 

@@ -1,11 +1,11 @@
 //! Carries messages between nodes. It schedules their delivery as the model in `network` decides, and holds
 //! back the messages on blackholed links.
 
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use bytes::Bytes;
 use chronik_broker::PeerMessage;
-use chronik_sorted::SortedMap;
 use chronik_transport::peers::{CHECKSUMS_BYTES, Framing};
 
 use crate::coverage::CoverageCounters;
@@ -23,7 +23,7 @@ pub(super) struct Links {
     env: Rc<Environment>,
     coverage: CoverageCounters,
     /// The deliveries that each blackhole holds back, by fault.
-    held: SortedMap<usize, Vec<Event>>,
+    held: BTreeMap<usize, Vec<Event>>,
     /// Time of the last restore of a cluster snapshot. Messages sent before it are dropped.
     restored_us: u64,
     /// The latest arrival time of a stray message, which can be long after its fault has ended.
@@ -36,7 +36,7 @@ impl Links {
             network,
             env: Rc::clone(env),
             coverage: coverage.clone(),
-            held: SortedMap::new(),
+            held: BTreeMap::new(),
             restored_us: 0,
             last_stray_us: 0,
         }

@@ -1,13 +1,13 @@
 //! The state of one node that outlives its incarnations: its disk, its clock and its counters. The running
 //! process is a [`Node`].
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 
 use chronik_broker::{BrokerCounters, NodeStatus};
 use chronik_log::UnsyncedPolicy;
 use chronik_replica::ReplicaCounters;
-use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::level::Level;
 use chronik_wire::types::NodeId;
 
@@ -33,7 +33,7 @@ pub(super) struct Server {
     running: Option<Node>,
     incarnations: Incarnation,
     /// The faults that currently freeze the node.
-    frozen_by: SortedSet<usize>,
+    frozen_by: BTreeSet<usize>,
     /// The events that arrived while the node was frozen.
     backlog: Vec<Event>,
     /// The error of the last start, if it failed.
@@ -55,7 +55,7 @@ impl Server {
             broker_counters: Arc::default(),
             running: None,
             incarnations: 0,
-            frozen_by: SortedSet::new(),
+            frozen_by: BTreeSet::new(),
             backlog: Vec::new(),
             start_error: None,
             restart_scheduled: false,
@@ -121,7 +121,7 @@ impl Server {
     }
 
     /// Returns the node's counters, summed over all incarnations.
-    pub(super) fn counters(&self) -> SortedMap<String, u64> {
+    pub(super) fn counters(&self) -> BTreeMap<String, u64> {
         let mut counters = self.replica_counters.to_map();
         self.broker_counters.snapshot(&mut counters);
         counters

@@ -1,12 +1,12 @@
 //! The nodes of the cluster. This module starts, stops, freezes and thaws them, and runs their turns with the
 //! auditor's checks.
 
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use chronik_broker::NodeStatus;
 use chronik_log::UnsyncedPolicy;
 use chronik_replica::TurnOutput;
-use chronik_sorted::SortedMap;
 use chronik_wire::types::NodeId;
 
 use super::server::Server;
@@ -22,7 +22,7 @@ const CATCH_UP_US: u64 = 20_000;
 
 /// All nodes, whether running or not.
 pub(crate) struct Servers {
-    by_id: SortedMap<NodeId, Server>,
+    by_id: BTreeMap<NodeId, Server>,
     pub(crate) auditor: Auditor,
     plan: ClusterPlan,
     env: Rc<Environment>,
@@ -32,7 +32,7 @@ pub(crate) struct Servers {
 impl Servers {
     /// Creates the initial nodes, without starting them.
     pub(super) fn new(plan: &ClusterPlan, env: &Rc<Environment>, random: &SharedRandom) -> Servers {
-        let mut by_id = SortedMap::new();
+        let mut by_id = BTreeMap::new();
         for (index, id) in (1..=plan.nodes).map(NodeId).enumerate() {
             let per_mille = plan.clock_per_mille.get(index).copied().unwrap_or(1_000);
             let mut server = Server::new(per_mille, plan.sync_us, random);

@@ -3,8 +3,9 @@
 //!
 //! A restore restarts the nodes, so their memory and all messages and requests in flight are lost.
 
+use std::collections::BTreeMap;
+
 use chronik_log::{DiskImage, UnsyncedPolicy};
-use chronik_sorted::SortedMap;
 use chronik_wire::types::NodeId;
 
 use super::servers::Servers;
@@ -20,7 +21,7 @@ pub(crate) enum RewindStep {
 
 /// The state of all nodes at one instant.
 pub(crate) struct ClusterSnapshot {
-    servers: SortedMap<NodeId, NodeSnapshot>,
+    servers: BTreeMap<NodeId, NodeSnapshot>,
     /// The auditor's state, which is restored together with the disks.
     auditor: Auditor,
 }

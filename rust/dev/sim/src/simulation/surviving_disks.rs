@@ -1,6 +1,7 @@
 //! Tests that a recovery or restore from several disks has the same result wherever a power cut interrupts it.
 
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -9,7 +10,6 @@ use chronik_broker::check_identity_or_prepare_new_disk;
 use chronik_broker::stored::{InternalTopic, directory_of_partition, partition_of_directory};
 use chronik_log::{Disk, FrozenLog, LogConfig, MemDisk, PartitionLog, UnsyncedPolicy, read_identity};
 use chronik_recovery::{Inventory, NewCluster, Progress, RecoveryError, Source, Survivors, begin_restore};
-use chronik_sorted::SortedMap;
 use chronik_wire::types::{DirectoryId, NodeId, PartitionKey};
 
 use super::Simulation;
@@ -84,7 +84,7 @@ fn corrupt_shared_entries(stale: &MemDisk, recent: &MemDisk) {
 }
 
 /// Returns the batches of the user partitions that the disk's metadata assigns to its node.
-fn batches(disk: &MemDisk) -> SortedMap<PartitionKey, Vec<Bytes>> {
+fn batches(disk: &MemDisk) -> BTreeMap<PartitionKey, Vec<Bytes>> {
     let inventory = Inventory::read(disk).expect("readable metadata");
     let partitions = inventory.image.partitions_on_node(inventory.node);
     let read = |(key, _, assignment): (PartitionKey, _, &chronik_metadata::Assignment)| {

@@ -1,9 +1,10 @@
 //! The controller commands with which an operator sets and lifts replication throttles.
 
+use std::collections::BTreeMap;
+
 use chronik_metadata::{
     Action, AlterConfigs, ConfigChange, ConfigOp, ConfigOpKind, ConfigResource, ConfigUpdate, MetaImage,
 };
-use chronik_sorted::SortedMap;
 use chronik_wire::types::NodeId;
 
 const LEADER_RATE: &str = "leader.replication.throttled.rate";
@@ -25,7 +26,7 @@ pub(super) fn lift() -> Action {
 }
 
 pub(super) fn is_set(image: &MetaImage) -> bool {
-    let rate = image.resolve_broker_config(FOLLOWER_RATE, NodeId(1), &SortedMap::new());
+    let rate = image.resolve_broker_config(FOLLOWER_RATE, NodeId(1), &BTreeMap::new());
     rate.is_some_and(|rate| rate.value.is_some())
 }
 

@@ -17,7 +17,7 @@ fn same_seed_produces_same_trace_for_20_seeds() {
 }
 
 fn assert_deterministic(seeds: u64) {
-    let mut traces = chronik_sorted::SortedSet::new();
+    let mut traces = std::collections::BTreeSet::new();
     for seed in 0..seeds {
         let plan = Mode::Swarm.generator()(seed, DURATION_MS);
         let (first, second) = (run(&plan, OutputMode::Quiet), run(&plan, OutputMode::Quiet));

@@ -1,14 +1,15 @@
 //! Expected failures: the plans of faults that the simulator has found, and that are not fixed yet.
 
+use std::collections::BTreeSet;
+
 use chronik_sim::{KNOWN_FAULTS, OutputMode, Plan, run};
-use chronik_sorted::SortedSet;
 
 /// The number of seeds with which a plan is tried. Any change to the message flow changes which of them fail.
 const SEEDS_MAX: u64 = 200;
 
 #[test]
 fn every_known_fault_has_one_plan() {
-    let files: SortedSet<_> = crate::read_plans("known_faults").into_iter().map(|(name, _)| name).collect();
+    let files: BTreeSet<_> = crate::read_plans("known_faults").into_iter().map(|(name, _)| name).collect();
     assert_eq!(files, KNOWN_FAULTS.iter().map(|fault| format!("{}.toml", fault.name)).collect());
 }
 

@@ -75,7 +75,7 @@ fn partitions_that_lose_their_majority_are_rebuilt() {
 #[ignore = "long; `make test-rust-long` runs it"]
 fn clusters_balance_themselves_and_repairs_overtake_throttled_moves() {
     let plans = (1..).map(|seed| Plan::draw_without_read_conditions(seed, DURATION_MS));
-    let mut paths = chronik_sorted::SortedSet::new();
+    let mut paths = std::collections::BTreeSet::new();
     for plan in plans.filter_map(|mut plan| plan.add_balancing().then_some(plan)).take(5) {
         let outcome = run(&plan, OutputMode::Quiet);
         assert!(outcome.findings.is_empty(), "{}", describe_findings(&outcome));

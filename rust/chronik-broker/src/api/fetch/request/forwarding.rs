@@ -4,9 +4,9 @@
 //! their gates, and its results share the response's size limit with theirs. If the client's request then waits for
 //! records or for a straggler, each node gets a long poll as well.
 
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use chronik_sorted::SortedMap;
 use chronik_wire::api::ApiKey;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::fetch::{FetchRequest, FetchResponse, FetchTopic, PartitionData};
@@ -27,7 +27,7 @@ impl ActiveFetch {
     /// Sends the `Resolved` partitions that this node cannot serve to other nodes.
     pub(super) fn forward_partitions(&mut self) {
         for (node, request) in self.requests_by_node(PartitionFetch::is_resolved) {
-            let mut senders = SortedMap::new();
+            let mut senders = BTreeMap::new();
             for part in self.partitions.iter_mut().filter(|part| part.is_resolved()) {
                 if let Some(key) = part.key().filter(|_| part.forwarded_to() == Some(node)) {
                     let (sender, receiver) = oneshot::channel();
@@ -82,7 +82,7 @@ impl ActiveFetch {
 
     /// Takes the newer results from the long poll at `node`, which has ended.
     pub(super) fn on_forwarded_poll(&mut self, node: NodeId, response: Option<FetchResponse>) {
-        let mut results: SortedMap<_, _> = response.into_iter().flat_map(results).collect();
+        let mut results: BTreeMap<_, _> = response.into_iter().flat_map(results).collect();
         for part in self.partitions.iter_mut().filter(|part| part.forwarded_to() == Some(node)) {
             let (Some(key), Some(known)) = (part.key(), part.received()) else { continue };
             // An earlier request may have started the poll, so its result can be older than the known one. The client's
@@ -100,10 +100,10 @@ impl ActiveFetch {
     }
 
     /// Builds a request for each node that serves some of the selected partitions. It does not wait for records.
-    fn requests_by_node(&self, selects: impl Fn(&PartitionFetch) -> bool) -> SortedMap<NodeId, FetchRequest> {
+    fn requests_by_node(&self, selects: impl Fn(&PartitionFetch) -> bool) -> BTreeMap<NodeId, FetchRequest> {
         // A power of two rarely changes, so a long poll can still be reused.
         let allowance = 1 << response_memory::allowance(&self.context.broker.node.config.memory).ilog2();
-        let mut requests = SortedMap::new();
+        let mut requests = BTreeMap::new();
         for part in self.partitions.iter().filter(|part| selects(part)) {
             let (Some(target), Some(node)) = (part.target(), part.forwarded_to()) else { continue };
             let request = requests.entry(node).or_insert_with(|| FetchRequest {

@@ -8,8 +8,9 @@
 //! A redirect is sent only after a timeout, so two nodes that disagree about the leader cannot bounce a client back and forth
 //! at network speed.
 
+use std::collections::BTreeMap;
+
 use chronik_replica::{GateErrorKind, Role};
-use chronik_sorted::SortedMap;
 use chronik_wire::messages::fetch::{FetchRequest, FetchTopic, PartitionData};
 use chronik_wire::types::NodeId;
 use futures_util::future::select_all;
@@ -40,7 +41,7 @@ impl ActiveFetch {
 
     /// Requests the watermarks of the partitions that have a [`ActiveFetch::redirect_target`].
     pub(super) fn request_watermarks(&mut self) {
-        let mut by_leader: SortedMap<NodeId, Vec<FetchTopic>> = SortedMap::new();
+        let mut by_leader: BTreeMap<NodeId, Vec<FetchTopic>> = BTreeMap::new();
         for part in &self.partitions {
             if let Some((leader, key)) = self.redirect_target(part).zip(part.key()) {
                 let topic = FetchTopic {
@@ -72,7 +73,7 @@ impl ActiveFetch {
             && let Some((response, _, others)) = timeout_at(runtime, deadline_ms, select_all(calls)).await
         {
             calls = others;
-            let confirmed: SortedMap<_, _> = response
+            let confirmed: BTreeMap<_, _> = response
                 .into_iter()
                 .flat_map(results)
                 .filter(|(_, data)| data.error_code.is_none())

@@ -1,8 +1,8 @@
 //! The input and the result that all assignors of consumer groups have in common.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::types::TopicId;
 
 use crate::groups::partitions::Partitions;
@@ -11,9 +11,9 @@ use crate::groups::partitions::Partitions;
 #[derive(Debug, Default)]
 pub(crate) struct AssignorInput {
     /// The members' subscriptions, by member id.
-    pub(crate) members: SortedMap<Arc<str>, MemberSubscription>,
+    pub(crate) members: BTreeMap<Arc<str>, MemberSubscription>,
     /// The partition count of every topic that a member subscribes to.
-    pub(crate) partition_counts: SortedMap<TopicId, i32>,
+    pub(crate) partition_counts: BTreeMap<TopicId, i32>,
 }
 
 /// One member's subscription and previous target assignment.
@@ -22,13 +22,13 @@ pub(crate) struct MemberSubscription {
     /// The instance id of a static member.
     pub(crate) instance_id: Option<String>,
     /// The subscribed topics that exist.
-    pub(crate) topics: SortedSet<TopicId>,
+    pub(crate) topics: BTreeSet<TopicId>,
     pub(crate) previous_target: Partitions,
 }
 
 /// The target assignment, by member id. Every partition of a subscribed topic is assigned to exactly one
 /// member.
-pub(crate) type Targets = SortedMap<Arc<str>, Partitions>;
+pub(crate) type Targets = BTreeMap<Arc<str>, Partitions>;
 
 impl AssignorInput {
     /// Returns the ids of the members that subscribe to `topic`, in sorted order.

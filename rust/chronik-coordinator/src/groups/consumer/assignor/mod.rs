@@ -18,9 +18,9 @@ pub(crate) fn by_name(name: &str) -> Option<fn(&AssignorInput) -> Targets> {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::{BTreeMap, BTreeSet};
     use std::sync::Arc;
 
-    use chronik_sorted::{SortedMap, SortedSet};
     use chronik_wire::types::TopicId;
     use proptest::prelude::*;
 
@@ -56,7 +56,7 @@ mod tests {
         );
         (proptest::collection::vec(member, 0..8), proptest::collection::vec(0_i32..10, 5)).prop_map(
             |(members, counts)| {
-                let mut taken = SortedSet::new();
+                let mut taken = BTreeSet::new();
                 let members = members.into_iter().enumerate().map(|(index, (topics, previous_target))| {
                     let previous_target =
                         previous_target.into_iter().filter(|partition| taken.insert(*partition));
@@ -79,7 +79,7 @@ mod tests {
 
     /// Asserts that every partition of a subscribed topic is assigned to exactly one of its subscribers.
     fn assert_valid_assignment(input: &AssignorInput, targets: &Targets) {
-        let mut owners: SortedMap<(TopicId, i32), usize> = SortedMap::new();
+        let mut owners: BTreeMap<(TopicId, i32), usize> = BTreeMap::new();
         assert_eq!(targets.keys().collect::<Vec<_>>(), input.members.keys().collect::<Vec<_>>());
         for (id, target) in targets {
             for (topic, partition) in target.iter() {

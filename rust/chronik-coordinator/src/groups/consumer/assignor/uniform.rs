@@ -2,9 +2,9 @@
 //! subscriptions allow. It is sticky: members keep their previous partitions unless that would leave the
 //! group unbalanced.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use chronik_sorted::{SortedMap, SortedSet};
 use chronik_wire::types::TopicId;
 
 use super::{AssignorInput, Targets};
@@ -28,7 +28,7 @@ pub(super) fn assign(input: &AssignorInput) -> Targets {
 /// Returns the part of its previous target that each member may keep. If two members had the same partition,
 /// the one with the lower id keeps it.
 fn retain_previous_targets(input: &AssignorInput) -> Targets {
-    let mut taken = SortedSet::new();
+    let mut taken = BTreeSet::new();
     let mut targets = Targets::new();
     for (id, subscription) in &input.members {
         let keep = subscription.previous_target.filtered(|&topic, partition| {
@@ -48,7 +48,7 @@ fn retain_previous_targets(input: &AssignorInput) -> Targets {
 fn assign_homogeneous(input: &AssignorInput, targets: &mut Targets) {
     let Some(topics) = input.members.values().next().map(|subscription| &subscription.topics) else { return };
     let subscribed: Vec<_> = input.partitions().filter(|(topic, _)| topics.contains(topic)).collect();
-    let taken: SortedSet<_> = targets.values().flat_map(Partitions::iter).collect();
+    let taken: BTreeSet<_> = targets.values().flat_map(Partitions::iter).collect();
     let mut free: Vec<_> =
         subscribed.iter().copied().filter(|partition| !taken.contains(partition)).collect();
     let min_quota = subscribed.len() / input.members.len();
@@ -77,7 +77,7 @@ fn assign_homogeneous(input: &AssignorInput, targets: &mut Targets) {
 /// Assigns each unowned partition to the subscriber with the fewest partitions, starting with the topics that
 /// have the fewest subscribers.
 fn assign_unowned(input: &AssignorInput, targets: &mut Targets) {
-    let mut taken: SortedSet<(TopicId, i32)> = SortedSet::new();
+    let mut taken: BTreeSet<(TopicId, i32)> = BTreeSet::new();
     for target in targets.values() {
         taken.extend(target.iter());
     }
@@ -127,7 +127,7 @@ fn move_one_partition(input: &AssignorInput, targets: &mut Targets, topic: Topic
         .take_while(|(load, _)| *load >= fewest + 2)
         .find_map(|(_, id)| targets.get(id).and_then(last_of_topic).map(|moved| (id.clone(), moved)));
     let Some((donor, moved)) = donor else { return false };
-    let mut update: SortedMap<Arc<str>, Partitions> = SortedMap::new();
+    let mut update: BTreeMap<Arc<str>, Partitions> = BTreeMap::new();
     if let (Some(from), Some(to)) = (targets.get(&donor), targets.get(&receiver)) {
         update.insert(donor, from.filtered(|topic, partition| (*topic, partition) != moved));
         update.insert(receiver, to.iter().chain([moved]).collect());
@@ -141,7 +141,7 @@ fn subscribers_by_load(
     input: &AssignorInput,
     targets: &Targets,
     topic: TopicId,
-) -> SortedSet<(usize, Arc<str>)> {
+) -> BTreeSet<(usize, Arc<str>)> {
     let load = |id: &Arc<str>| targets.get(id).map_or(0, Partitions::len);
     input.subscribers(topic).map(|id| (load(id), id.clone())).collect()
 }

@@ -1,13 +1,13 @@
 //! The clients and faults of the fuzzed partition, on the replica crate's simulated cluster. Nothing happens
 //! unless the caller drives it.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use chronik_log::{LogConfig, UnsyncedPolicy};
 use chronik_replica::testing::{GateReceiver, KEY, World};
 use chronik_replica::{AppendError, AppendReceiver, EndMarker, Faults, HostConfig, SyncMode, TopicSettings};
-use chronik_sorted::SortedSet;
 use chronik_wire::batch::{BatchBuilder, BatchView};
 use chronik_wire::types::{NodeId, Offset};
 use tokio::sync::oneshot;
@@ -195,7 +195,7 @@ impl Cluster {
 
     /// Whether there is a leader, all replicas have applied the same entries, and no request is pending.
     pub(super) fn has_converged(&self) -> bool {
-        let applied: SortedSet<_> = self
+        let applied: BTreeSet<_> = self
             .world
             .nodes
             .values()

@@ -1,7 +1,7 @@
 //! A model of what the partition's clients have observed, with the checks that follow from those
 //! observations.
 
-use chronik_sorted::SortedMap;
+use std::collections::BTreeMap;
 
 use super::transactions::Transactions;
 
@@ -70,10 +70,10 @@ struct SentBatch {
 #[derive(Debug, Default)]
 pub(super) struct Model {
     sent: Vec<SentBatch>,
-    next_sequence: SortedMap<usize, i32>,
+    next_sequence: BTreeMap<usize, i32>,
     observed: ObservedOffsets,
     /// The batch number at each offset, as it was first observed.
-    seen: SortedMap<i64, u32>,
+    seen: BTreeMap<i64, u32>,
     pub(super) transactions: Transactions,
 }
 
@@ -199,7 +199,7 @@ impl Model {
     /// log start offset may be missing.
     pub(super) fn check_final_content(&mut self, content: &LogContent) {
         let log_start = content.first().map_or(self.observed.end, |(offset, _)| *offset);
-        let mut expected_sequences = SortedMap::new();
+        let mut expected_sequences = BTreeMap::new();
         let mut at = 0;
         while let Some((offset, number)) = content.get(at) {
             if *number == MARKER {

@@ -1,7 +1,7 @@
 //! A model of the transaction coordinator. Each transaction has its own producer epoch and is decided exactly
 //! once.
 
-use chronik_sorted::SortedMap;
+use std::collections::BTreeMap;
 
 use super::model::AppendOutcome;
 
@@ -28,8 +28,8 @@ struct Producer {
 /// The state of all transactional producers.
 #[derive(Debug, Default)]
 pub(super) struct Transactions {
-    producers: SortedMap<usize, Producer>,
-    decided: SortedMap<(usize, i16), bool>,
+    producers: BTreeMap<usize, Producer>,
+    decided: BTreeMap<(usize, i16), bool>,
 }
 
 impl Transactions {

@@ -13,10 +13,10 @@ mod operator;
 mod revocations;
 
 use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use chronik_history::Text;
-use chronik_sorted::SortedSet;
 use chronik_wire::api::Request;
 use chronik_wire::batch::BatchBuilder;
 use chronik_wire::error_code::ErrorCode;
@@ -61,8 +61,8 @@ pub(super) struct UserWrites {
     /// A partition that no user may write to. If a user's record gets there, the history checker reports it
     /// as a value that no producer sent.
     forbidden: TopicPartition,
-    rejected: RefCell<SortedSet<Text>>,
-    stored: RefCell<SortedSet<Text>>,
+    rejected: RefCell<BTreeSet<Text>>,
+    stored: RefCell<BTreeSet<Text>>,
 }
 
 impl UserWrites {
