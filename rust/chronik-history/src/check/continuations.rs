@@ -5,7 +5,8 @@
 //! then reflect what was known when the read began, and what was known two round trips and a slack before its own
 //! invocation. No round trip is longer than the slowest fetch of the read, which has waited for one.
 
-use super::hash::FastMap;
+use foldhash::HashMap;
+
 use super::indexed_history::{EventId, IndexedHistory, PartitionEvents};
 use crate::operation::Isolation;
 
@@ -22,8 +23,8 @@ pub(super) fn date_continuing_fetches(
     history: &IndexedHistory<'_>,
     partition: &PartitionEvents,
     slack_ns: u64,
-) -> FastMap<EventId, u64> {
-    let (mut reads, mut dates) = (FastMap::<_, Read>::default(), FastMap::default());
+) -> HashMap<EventId, u64> {
+    let (mut reads, mut dates) = (HashMap::<_, Read>::default(), HashMap::default());
     let age_ns_max = |read: &Read| read.slowest_fetch_ns.saturating_mul(2).saturating_add(slack_ns);
     for fetch in history.successful_fetches(partition) {
         let (event, next) = (fetch.event, fetch.next_offset());

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use super::hash::FastMap;
+use foldhash::HashMap;
+
 use crate::event::{Event, History};
 use crate::operation::{Call, FINAL_PHASE, FetchArgs, FetchResult, Isolation, Operation};
 use crate::text::Text;
@@ -55,7 +56,7 @@ pub(super) struct IndexedHistory<'a> {
     /// removed and every partition is read from start to end.
     pub(super) final_phase_ns: Option<u64>,
     /// The `current_at_ns` of the fetches that continue a read (see `continuations`).
-    pub(super) continuing: FastMap<EventId, u64>,
+    pub(super) continuing: HashMap<EventId, u64>,
 }
 
 impl<'a> IndexedHistory<'a> {
@@ -71,9 +72,9 @@ impl<'a> IndexedHistory<'a> {
             compacted: BTreeMap::new(),
             deleted: BTreeMap::new(),
             final_phase_ns: None,
-            continuing: FastMap::default(),
+            continuing: HashMap::default(),
         };
-        let mut partition_indexes: FastMap<&str, usize> = FastMap::default();
+        let mut partition_indexes: HashMap<&str, usize> = HashMap::default();
         for &id in &in_order {
             indexed.index_event(&mut partition_indexes, id);
         }
@@ -81,7 +82,7 @@ impl<'a> IndexedHistory<'a> {
         indexed
     }
 
-    fn index_event(&mut self, partition_indexes: &mut FastMap<&'a str, usize>, id: EventId) {
+    fn index_event(&mut self, partition_indexes: &mut HashMap<&'a str, usize>, id: EventId) {
         let event = self.event(id);
         match &event.operation {
             Operation::Create(Call { args, result: Some(result) }) if args.compacted => {

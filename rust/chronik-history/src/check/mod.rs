@@ -14,7 +14,6 @@ mod end_offsets;
 mod findings;
 mod gaps;
 mod groups;
-mod hash;
 mod indexed_history;
 mod order;
 mod polls;

@@ -5,8 +5,9 @@
 //! definitely fail. It has definitely ended once its EndTxn request, or a later InitProducerId request with
 //! the same transactional id, was acknowledged.
 
+use foldhash::HashMap;
+
 use super::findings::{Explanation, Findings};
-use super::hash::FastMap;
 use super::indexed_history::{EventId, IndexedHistory, PartitionEvents, SuccessfulFetch};
 use crate::event::Status;
 use crate::operation::{Isolation, Operation, Record};
@@ -52,14 +53,14 @@ impl Transaction {
 /// All transactions of a history.
 #[derive(Debug, Default)]
 pub(super) struct Transactions {
-    by_name: FastMap<Text, TransactionId>,
+    by_name: HashMap<Text, TransactionId>,
     all: Vec<Transaction>,
 }
 
 impl Transactions {
     pub(super) fn new(history: &IndexedHistory<'_>) -> Self {
         let mut transactions = Self::default();
-        let mut by_transactional_id: FastMap<&str, Vec<TransactionId>> = FastMap::default();
+        let mut by_transactional_id: HashMap<&str, Vec<TransactionId>> = HashMap::default();
         for &id in &history.in_order {
             let event = history.event(id);
             match &event.operation {

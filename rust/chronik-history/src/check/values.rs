@@ -6,8 +6,9 @@
 //! offsets, a value that was never sent or whose send failed, a record that was read before it was sent, and
 //! a record that `read_committed` must hide.
 
+use foldhash::HashMap;
+
 use super::findings::{Explanation, Findings};
-use super::hash::FastMap;
 use super::indexed_history::{EventId, IndexedHistory, PartitionEvents, SuccessfulFetch};
 use super::transactions::{TransactionId, Transactions};
 use crate::event::{Event, Status};
@@ -99,9 +100,9 @@ pub(super) struct Slot {
 /// All values of one partition, indexed by text and by offset.
 #[derive(Debug, Default)]
 pub(super) struct Values<'a> {
-    by_text: FastMap<&'a str, ValueId>,
+    by_text: HashMap<&'a str, ValueId>,
     all: Vec<Value<'a>>,
-    slots: FastMap<i64, Slot>,
+    slots: HashMap<i64, Slot>,
     /// The slots, sorted by offset.
     pub(super) in_order: Vec<(i64, Slot)>,
     /// The highest offset that any fetch returned, or -1 if none returned a record.

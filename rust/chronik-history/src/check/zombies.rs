@@ -9,8 +9,9 @@
 
 use std::collections::BTreeMap;
 
+use foldhash::HashMap;
+
 use super::findings::{Explanation, Findings};
-use super::hash::FastMap;
 use super::indexed_history::{EventId, IndexedHistory};
 use super::values::{SendOutcome, send_outcome};
 use crate::event::Event;
@@ -67,7 +68,7 @@ pub(super) fn check_zombies(findings: &mut Findings<'_, '_>, history: &IndexedHi
         return;
     }
     let mut current: BTreeMap<(&str, &str, &str), ProducerInstance> = BTreeMap::new();
-    let mut owners: FastMap<&Text, (&str, ProducerInstance)> = FastMap::default();
+    let mut owners: HashMap<&Text, (&str, ProducerInstance)> = HashMap::default();
     for &id in &history.in_order {
         let event = history.event(id);
         match &event.operation {

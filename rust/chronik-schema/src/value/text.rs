@@ -1,39 +1,17 @@
 //! Dates, times and UUIDs as text: ISO 8601 in the proleptic Gregorian calendar, and RFC 9562.
 
+use time::{Date, Month, UtcDateTime};
+
 pub(crate) const MICROS_PER_DAY: i64 = 86_400_000_000;
 
 /// The years 1 to 9999, in days since 1970-01-01.
-pub(crate) const DAYS: std::ops::RangeInclusive<i64> = -EPOCH_DAY..=2_932_896;
+pub(crate) const DAYS: std::ops::RangeInclusive<i64> = -719_162..=2_932_896;
 
-/// The days from 0001-01-01 to 1970-01-01.
-const EPOCH_DAY: i64 = 719_162;
+const EPOCH: Date = UtcDateTime::UNIX_EPOCH.date();
 
-/// The days from 0001-01-01 to the first day of `year`.
-fn days_before_year(year: i64) -> i64 {
-    let years = year - 1;
-    years * 365 + years.div_euclid(4) - years.div_euclid(100) + years.div_euclid(400)
-}
-
-fn month_lengths(year: i64) -> [i64; 12] {
-    let february = days_before_year(year + 1) - days_before_year(year) - 337;
-    [31, february, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31]
-}
-
+/// Formats a date as `YYYY-MM-DD`. A date after the year 9999, or as far before the year 0, is shown as that limit.
 pub(super) fn format_date(days: i64) -> String {
-    let days = days + EPOCH_DAY;
-    // 400 years have 146,097 days. The estimate is never too low.
-    let mut year = (days * 400).div_euclid(146_097) + 2;
-    while days_before_year(year) > days {
-        year -= 1;
-    }
-    let (mut month, mut day) = (1, days - days_before_year(year));
-    for length in month_lengths(year) {
-        if day < length {
-            break;
-        }
-        (month, day) = (month + 1, day - length);
-    }
-    format!("{year:04}-{month:02}-{:02}", day + 1)
+    EPOCH.saturating_add(time::Duration::days(days)).to_string()
 }
 
 pub(super) fn format_time(micros: i64) -> String {
@@ -66,11 +44,9 @@ fn parse_number(text: &str, digits: usize, bound: i64) -> Option<i64> {
 pub(crate) fn parse_date(text: &str) -> Option<i64> {
     let (year, rest) = text.split_once('-')?;
     let (month, day) = rest.split_once('-')?;
-    let year = parse_number(year, 4, 10_000)?;
-    let month = usize::try_from(parse_number(month, 2, 13)? - 1).ok()?;
-    let lengths = month_lengths(year);
-    let day = parse_number(day, 2, lengths[month] + 1).filter(|day| *day > 0)?;
-    Some(days_before_year(year) + lengths[..month].iter().sum::<i64>() + day - 1 - EPOCH_DAY)
+    let month = Month::try_from(parse_number(month, 2, 13)? as u8).ok()?;
+    let (year, day) = (parse_number(year, 4, 10_000)? as i32, parse_number(day, 2, 32)? as u8);
+    Some((Date::from_calendar_date(year, month, day).ok()? - EPOCH).whole_days())
 }
 
 /// The microseconds since midnight of `HH:MM`, `HH:MM:SS` or `HH:MM:SS.ffffff`.

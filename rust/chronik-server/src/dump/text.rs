@@ -8,7 +8,8 @@ pub(super) const VALUE_CHARS_MAX: usize = 120;
 /// enough for an offset commit or a transaction.
 pub(super) const DECODED_RECORD_CHARS_MAX: usize = 500;
 
-const DAY_MS: i64 = 24 * 3_600_000;
+use time::{Duration, UtcDateTime};
+
 /// The start of the year 10000, the first year that does not fit in four digits.
 const YEAR_10000_MS: i64 = 253_402_300_800_000;
 
@@ -18,24 +19,9 @@ pub(crate) fn format_timestamp(ms: i64) -> String {
     if !(0..YEAR_10000_MS).contains(&ms) {
         return ms.to_string();
     }
-    let (year, month, day) = epoch_days_to_date(ms / DAY_MS);
-    let (second, ms) = (ms % DAY_MS / 1000, ms % 1000);
-    let (hour, minute, second) = (second / 3600, second / 60 % 60, second % 60);
-    format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{ms:03}Z")
-}
-
-/// Converts days since 1970-01-01 to year, month and day.
-fn epoch_days_to_date(days: i64) -> (i64, i64, i64) {
-    // Count from 1 March of year 0, so that the leap day is the last day of a year. An era is the 400-year
-    // cycle of the Gregorian calendar.
-    let days = days + 719_468;
-    let (era, day_of_era) = (days / 146_097, days % 146_097);
-    let year_of_era = (day_of_era - day_of_era / 1_460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
-    let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    let month = (5 * day_of_year + 2) / 153;
-    let day = day_of_year - (153 * month + 2) / 5 + 1;
-    let (year, month) = if month < 10 { (0, month + 3) } else { (1, month - 9) };
-    (era * 400 + year_of_era + year, month, day)
+    let time = UtcDateTime::UNIX_EPOCH + Duration::milliseconds(ms);
+    let (hour, minute, second, ms) = time.as_hms_milli();
+    format!("{}T{hour:02}:{minute:02}:{second:02}.{ms:03}Z", time.date())
 }
 
 /// Quotes bytes as text if they are valid UTF-8, and as escaped ASCII otherwise. Double quotes and control
