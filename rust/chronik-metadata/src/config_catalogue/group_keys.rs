@@ -10,34 +10,79 @@ use super::key::{ConfigKey, boolean, int, list, long, string};
 pub(super) static GROUP_KEYS: &[ConfigKey] = &[
     int("consumer.assignment.interval.ms", "1000").at_least(0),
     boolean("consumer.assignor.offload.enable", "true").needs_level(Level::V7),
-    int("consumer.heartbeat.interval.ms", "5000").at_least(1).implemented(),
-    int("consumer.session.timeout.ms", "45000").at_least(1).implemented(),
+    int("consumer.heartbeat.interval.ms", "5000")
+        .at_least(1)
+        .described("How often the members of a consumer group (KIP-848) are told to send heartbeats."),
+    int("consumer.session.timeout.ms", "45000").at_least(1).described(
+        "How long a member of a consumer group (KIP-848) may go without a heartbeat before it is \
+             removed.",
+    ),
     boolean("errors.deadletterqueue.copy.record.enable", "false")
         .needs_level(Level::V7)
         .listed(true)
-        .implemented(),
-    string("errors.deadletterqueue.topic.name", "").needs_level(Level::V7).listed(true).implemented(),
+        .described(
+            "Whether a dead-letter record has the key and value of the original record. Otherwise it has \
+             only headers that identify the original.",
+        ),
+    string("errors.deadletterqueue.topic.name", "").needs_level(Level::V7).listed(true).described(
+        "The topic to which a share group writes the records that are rejected or reach the delivery \
+             limit (KIP-1191). If it is empty, the group has no dead-letter queue.",
+    ),
     int("share.assignment.interval.ms", "1000").at_least(0),
     boolean("share.assignor.offload.enable", "true").needs_level(Level::V7),
-    string("share.auto.offset.reset", "latest").offset_reset().implemented(),
-    int("share.delivery.count.limit", "5").at_least(2).implemented(),
-    int("share.heartbeat.interval.ms", "5000").at_least(1).implemented(),
-    string("share.isolation.level", "read_uncommitted").one_of(allowed_values::ISOLATION_LEVEL).implemented(),
-    int("share.partition.max.record.locks", "2000").at_least(100).implemented(),
-    int("share.record.lock.duration.ms", "30000").at_least(1_000).implemented(),
-    boolean("share.renew.acknowledge.enable", "true").implemented(),
-    int("share.session.timeout.ms", "45000").at_least(1).implemented(),
-    long("streams.acceptable.recovery.lag", "10000").at_least(0).needs_level(Level::V7).implemented(),
-    int("streams.assignment.interval.ms", "1000").at_least(0).implemented(),
+    string("share.auto.offset.reset", "latest").offset_reset().described(
+        "Where a share group starts in a partition that it has not read before: at the first record, at \
+             the end, or at the first record that is no older than an ISO 8601 duration.",
+    ),
+    int("share.delivery.count.limit", "5")
+        .at_least(2)
+        .described("How many times a share group delivers a record before it gives up on it."),
+    int("share.heartbeat.interval.ms", "5000")
+        .at_least(1)
+        .described("How often the members of a share group are told to send heartbeats."),
+    string("share.isolation.level", "read_uncommitted")
+        .one_of(allowed_values::ISOLATION_LEVEL)
+        .described("Whether a share group delivers only committed transactional records, or all records."),
+    int("share.partition.max.record.locks", "2000")
+        .at_least(100)
+        .described("How many records of one partition a share group can have in flight."),
+    int("share.record.lock.duration.ms", "30000").at_least(1_000).described(
+        "How long a member of a share group can hold a record without acknowledging it. After that, the \
+             record is delivered again.",
+    ),
+    boolean("share.renew.acknowledge.enable", "true").described(
+        "Whether the members of a share group may extend a record's lock with a renew acknowledgement.",
+    ),
+    int("share.session.timeout.ms", "45000")
+        .at_least(1)
+        .described("How long a member of a share group may go without a heartbeat before it is removed."),
+    long("streams.acceptable.recovery.lag", "10000").at_least(0).needs_level(Level::V7).described(
+        "The changelog lag, in offsets, up to which the members of a streams group are told to treat a \
+             task as caught up.",
+    ),
+    int("streams.assignment.interval.ms", "1000")
+        .at_least(0)
+        .described("The minimum time between two task assignments of a streams group (KIP-1071)."),
     string("streams.assignor.name", "sticky").needs_level(Level::V7).listed(true),
     boolean("streams.assignor.offload.enable", "true").needs_level(Level::V7),
-    int("streams.heartbeat.interval.ms", "5000").at_least(1).implemented(),
-    int("streams.initial.rebalance.delay.ms", "3000").at_least(0).implemented(),
-    int("streams.num.standby.replicas", "0").at_least(0).implemented(),
+    int("streams.heartbeat.interval.ms", "5000")
+        .at_least(1)
+        .described("How often the members of a streams group are told to send heartbeats."),
+    int("streams.initial.rebalance.delay.ms", "3000")
+        .at_least(0)
+        .described("How long an empty streams group waits for more members before its first assignment."),
+    int("streams.num.standby.replicas", "0")
+        .at_least(0)
+        .described("The number of standby replicas of each stateful task of a streams group."),
     int("streams.num.warmup.replicas", "2").at_least(0).needs_level(Level::V7),
     list("streams.rack.aware.assignment.tags", "").needs_level(Level::V7).listed(true),
-    int("streams.session.timeout.ms", "45000").at_least(1).implemented(),
-    int("streams.task.offset.interval.ms", "60000").at_least(1).needs_level(Level::V7).implemented(),
+    int("streams.session.timeout.ms", "45000")
+        .at_least(1)
+        .described("How long a member of a streams group may go without a heartbeat before it is removed."),
+    int("streams.task.offset.interval.ms", "60000").at_least(1).needs_level(Level::V7).described(
+        "How often the members of a streams group are told to report the changelog offsets of their \
+             tasks.",
+    ),
 ];
 
 /// The names of the broker keys that provide the default and the bounds of a group key.

@@ -1,8 +1,8 @@
-//! The definition of one configuration key: its name, type, default, validation rule, update mode and effect
-//! in chronik.
+//! The definition of one configuration key: its name, type, default, validation rule, update mode, effect in
+//! chronik and description.
 //!
 //! The builder functions are `const`, so the key tables in the neighbouring files are static data with one
-//! line per key.
+//! row per key.
 
 use chronik_wire::level::Level;
 
@@ -112,6 +112,8 @@ pub struct ConfigKey {
     /// Whether the value is hidden from clients.
     pub sensitive: bool,
     pub effect: ConfigEffect,
+    /// The description in the manual, in Markdown.
+    pub description: Option<&'static str>,
     /// The first version of the rules under which the key can be changed at run time. It is not used for
     /// read-only keys.
     pub(crate) dynamic_since: ConfigRules,
@@ -134,6 +136,7 @@ impl ConfigKey {
             owner: ConfigOwner::Node,
             sensitive,
             effect: ConfigEffect::None,
+            description: None,
             dynamic_since: ConfigRules::First,
             is_known_to_controller: true,
             level: Level::V1,
@@ -252,6 +255,13 @@ impl ConfigKey {
         self
     }
 
+    /// Marks the key as implemented, and describes its effect.
+    pub(super) const fn described(mut self, description: &'static str) -> Self {
+        self.description = Some(description);
+        self.implemented()
+    }
+
+    /// For a key that needs no description: an internal key, or the default or a bound of another key.
     pub(super) const fn implemented(mut self) -> Self {
         self.effect = ConfigEffect::Implemented;
         self

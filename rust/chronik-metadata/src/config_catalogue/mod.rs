@@ -6,8 +6,6 @@
 mod allowed_values;
 mod broker_keys;
 mod check;
-#[cfg(test)]
-mod descriptions;
 mod group_keys;
 mod ignored;
 mod key;

@@ -5,8 +5,8 @@ use std::path::Path;
 
 use super::security::AUTHENTICATING_CLASSES;
 use super::{
-    ConfigEffect, ConfigKey, ConfigOwner, ConfigScope, ValueRule, broker_keys, descriptions, group_keys,
-    server_keys, topic_keys,
+    ConfigEffect, ConfigKey, ConfigOwner, ConfigScope, ValueRule, broker_keys, broker_synonyms, group_bounds,
+    group_keys, server_keys, topic_keys,
 };
 
 const INTRODUCTION: &str = "# Settings
@@ -58,9 +58,9 @@ It warns about a broker setting at startup, and about a topic setting in the bro
 
 fn render_page() -> String {
     let mut page = INTRODUCTION.to_owned();
-    append_table(&mut page, "Topics", topic_keys(), descriptions::describe_topic_key, false);
-    append_table(&mut page, "Groups", group_keys(), descriptions::describe_group_key, false);
-    append_table(&mut page, "Brokers", broker_keys(), descriptions::describe_broker_key, true);
+    append_table(&mut page, "Topics", topic_keys(), false);
+    append_table(&mut page, "Groups", group_keys(), false);
+    append_table(&mut page, "Brokers", broker_keys(), true);
     let resource_types = [("Topics", topic_keys()), ("Groups", group_keys()), ("Brokers", broker_keys())];
     page.push_str(RESTRICTED);
     for (resource_type, keys) in resource_types {
@@ -104,13 +104,7 @@ fn restriction(key: &ConfigKey) -> Option<&'static str> {
     }
 }
 
-fn append_table(
-    page: &mut String,
-    title: &str,
-    keys: &[ConfigKey],
-    describe: fn(&str) -> Option<String>,
-    shows_scope: bool,
-) {
+fn append_table(page: &mut String, title: &str, keys: &[ConfigKey], shows_scope: bool) {
     let (heading, rule) = if shows_scope { (" Dynamic | Belongs to |", "---|---|") } else { ("", "") };
     let _ = write!(
         page,
@@ -136,9 +130,29 @@ fn append_table(
         };
         let (name, values) = (key.name, uncapitalised(&key.describe_valid_values()));
         let description =
-            describe(name).unwrap_or_else(|| panic!("{name} has an effect; describe it in descriptions.rs"));
+            describe(key).unwrap_or_else(|| panic!("{name} has an effect; describe it in its row"));
         let _ = writeln!(page, "| `{name}` | {description} | {default} | {values} |{dynamic}{owner}");
     }
+}
+
+/// If a broker setting is only the default or a bound of another setting, its description refers to that setting.
+fn describe(key: &ConfigKey) -> Option<String> {
+    let own = key.description.map(str::to_owned);
+    own.or_else(|| describe_topic_default(key.name)).or_else(|| describe_group_default_or_bound(key.name))
+}
+
+fn describe_topic_default(name: &str) -> Option<String> {
+    let key = topic_keys().iter().find(|key| broker_synonyms(key.name).any(|synonym| synonym == name))?;
+    Some(format!("The default of the topic setting `{}`.", key.name))
+}
+
+fn describe_group_default_or_bound(name: &str) -> Option<String> {
+    group_keys().iter().find_map(|key| {
+        let bounds = group_bounds(key.name)?;
+        let roles = [(Some(bounds.broker), "default"), (bounds.min, "minimum"), (bounds.max, "maximum")];
+        let (_, role) = roles.into_iter().find(|(broker_key, _)| *broker_key == Some(name))?;
+        Some(format!("The {role} of the group setting `{}`.", key.name))
+    })
 }
 
 fn uncapitalised(text: &str) -> String {

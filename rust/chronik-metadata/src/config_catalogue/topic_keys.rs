@@ -9,64 +9,132 @@ use super::key::{ConfigKey, ConfigKind, boolean, double, int, list, long, string
 /// three `message.` keys of level 6 were removed in Kafka 4.0. MirrorMaker copies them from earlier releases, and a
 /// topic that it fails to create is then auto-created without any of its settings.
 pub(super) static TOPIC_KEYS: &[ConfigKey] = &[
-    string("chronik.read.consistency", "linearizable").one_of(allowed_values::READ_CONSISTENCY).implemented(),
-    boolean("chronik.schema.validation.content", "false").needs_level(Level::V3).implemented(),
-    list("cleanup.policy", "delete").list_of(allowed_values::CLEANUP_POLICY).implemented(),
+    string("chronik.read.consistency", "linearizable").one_of(allowed_values::READ_CONSISTENCY).described(
+        "Whether a read confirms the end of the log with the leader: always (`linearizable`), only when \
+             it reaches the replica's own end (`tail`), or never (`local`). The \
+             [guarantees](../concepts/guarantees.md) require `linearizable`.",
+    ),
+    boolean("chronik.schema.validation.content", "false").needs_level(Level::V3).described(
+        "Whether [schema validation](../operating/schema-registry.md#schema-validation) also decodes \
+             each key or value that it checks, and rejects data that does not match its schema.",
+    ),
+    list("cleanup.policy", "delete").list_of(allowed_values::CLEANUP_POLICY).described(
+        "`delete` removes old segments according to the retention settings, and `compact` keeps the \
+             latest record of each key. The two can be combined.",
+    ),
     int("compression.gzip.level", "-1").minus_one_or_at_least(1),
     int("compression.lz4.level", "9").between(1, 17),
-    string("compression.type", "producer").one_of(allowed_values::COMPRESSION).implemented(),
+    string("compression.type", "producer").one_of(allowed_values::COMPRESSION).described(
+        "The codec of stored batches. `producer` stores each batch as it was sent; any other value \
+             recompresses batches that use a different codec.",
+    ),
     int("compression.zstd.level", "3").between(-131_072, 22),
-    boolean("confluent.key.schema.validation", "false").needs_level(Level::V3).implemented(),
+    boolean("confluent.key.schema.validation", "false").needs_level(Level::V3).described(
+        "Whether the broker rejects a record whose key does not name a schema that is registered under \
+             its subject. See [schema validation](../operating/schema-registry.md#schema-validation).",
+    ),
     string("confluent.key.subject.name.strategy", "io.confluent.kafka.serializers.subject.TopicNameStrategy")
         .one_of(allowed_values::SUBJECT_NAME_STRATEGY)
         .needs_level(Level::V3)
-        .implemented(),
-    boolean("confluent.value.schema.validation", "false").needs_level(Level::V3).implemented(),
+        .described(
+            "How [schema validation](../operating/schema-registry.md#schema-validation) derives the subject \
+             of a key.",
+        ),
+    boolean("confluent.value.schema.validation", "false").needs_level(Level::V3).described(
+        "Whether the broker rejects a record whose value does not name a schema that is registered \
+             under its subject. See [schema validation](../operating/schema-registry.md#schema-validation).",
+    ),
     string(
         "confluent.value.subject.name.strategy",
         "io.confluent.kafka.serializers.subject.TopicNameStrategy",
     )
     .one_of(allowed_values::SUBJECT_NAME_STRATEGY)
     .needs_level(Level::V3)
-    .implemented(),
-    long("delete.retention.ms", "86400000").at_least(0).implemented(),
-    boolean("errors.deadletterqueue.group.enable", "false").implemented(),
+    .described(
+        "How [schema validation](../operating/schema-registry.md#schema-validation) derives the subject \
+             of a value.",
+    ),
+    long("delete.retention.ms", "86400000")
+        .at_least(0)
+        .described("How long a compacted topic keeps tombstones, so that consumers can see the deletion."),
+    boolean("errors.deadletterqueue.group.enable", "false")
+        .described("Whether share groups may use this topic as their dead-letter queue (KIP-1191)."),
     long("file.delete.delay.ms", "60000").at_least(0),
     long("flush.messages", "9223372036854775807").at_least(1),
     long("flush.ms", "9223372036854775807").at_least(0),
-    list("follower.replication.throttled.replicas", "").implemented(),
-    int("index.interval.bytes", "4096").at_least(0).implemented(),
+    list("follower.replication.throttled.replicas", "").described(
+        "The replicas that `follower.replication.throttled.rate` applies to: `*`, or a list of \
+             `PARTITION:NODE`.",
+    ),
+    int("index.interval.bytes", "4096").at_least(0).described(
+        "The number of bytes of log between two entries of a segment's index. A smaller value makes \
+             lookups faster and the index larger.",
+    ),
     without_default("internal.segment.bytes", ConfigKind::Int).at_least(64).implemented(),
-    list("leader.replication.throttled.replicas", "").implemented(),
+    list("leader.replication.throttled.replicas", "").described(
+        "The replicas that `leader.replication.throttled.rate` applies to: `*`, or a list of \
+             `PARTITION:NODE`.",
+    ),
     long("local.retention.bytes", "-2").at_least(-2),
     long("local.retention.ms", "-2").at_least(-2),
-    long("max.compaction.lag.ms", "9223372036854775807").at_least(1).implemented(),
+    long("max.compaction.lag.ms", "9223372036854775807").at_least(1).described(
+        "The age at which a record becomes due for compaction regardless of \
+             `min.cleanable.dirty.ratio`. Segments of a compacted topic are rolled at least this often.",
+    ),
     int("max.decompressed.message.bytes", "2147483639")
         .between(1, 2_147_483_639)
         .needs_level(Level::V7)
-        .implemented(),
-    int("max.message.bytes", "1048588").at_least(0).implemented(),
+        .described("The size of the largest record in a compressed batch, after decompression."),
+    int("max.message.bytes", "1048588")
+        .at_least(0)
+        .described("The size of the largest record batch that the topic accepts, after compression."),
     boolean("message.downconversion.enable", "true").needs_level(Level::V6),
     string("message.format.version", "3.0-IV1").needs_level(Level::V6),
-    long("message.timestamp.after.max.ms", "3600000").at_least(0).implemented(),
-    long("message.timestamp.before.max.ms", "9223372036854775807").at_least(0).implemented(),
+    long("message.timestamp.after.max.ms", "3600000").at_least(0).described(
+        "How far a record's timestamp may be ahead of the broker's clock. It applies only with \
+             `CreateTime`.",
+    ),
+    long("message.timestamp.before.max.ms", "9223372036854775807").at_least(0).described(
+        "How far a record's timestamp may be behind the broker's clock. It applies only with \
+             `CreateTime`.",
+    ),
     long("message.timestamp.difference.max.ms", "9223372036854775807").at_least(0).needs_level(Level::V6),
-    string("message.timestamp.type", "CreateTime").one_of(allowed_values::TIMESTAMP_TYPE).implemented(),
-    double("min.cleanable.dirty.ratio", "0.5").fraction().implemented(),
-    long("min.compaction.lag.ms", "0").at_least(0).implemented(),
-    int("min.insync.replicas", "1").at_least(1).implemented(),
+    string("message.timestamp.type", "CreateTime").one_of(allowed_values::TIMESTAMP_TYPE).described(
+        "Whether records keep the producer's timestamp (`CreateTime`) or get the time of the append \
+             (`LogAppendTime`).",
+    ),
+    double("min.cleanable.dirty.ratio", "0.5")
+        .fraction()
+        .described("The fraction of a log that must be uncompacted before compaction runs."),
+    long("min.compaction.lag.ms", "0")
+        .at_least(0)
+        .described("The minimum age of a record before compaction may remove it."),
+    int("min.insync.replicas", "1").at_least(1).described(
+        "The number of in-sync replicas that a write with `acks=all` requires. A majority of the \
+             replicas is always required, even if this value is lower. It is capped at the replication \
+             factor.",
+    ),
     boolean("preallocate", "false"),
     long("remote.copy.lag.bytes", "-1").at_least(-1),
     long("remote.copy.lag.ms", "0").at_least(-1),
     boolean("remote.log.copy.disable", "false"),
     boolean("remote.log.delete.on.disable", "false"),
     boolean("remote.storage.enable", "false").only_false(allowed_values::NO_TIERED_STORAGE),
-    long("retention.bytes", "-1").at_least(-1).implemented(),
-    long("retention.ms", "604800000").at_least(-1).implemented(),
-    int("segment.bytes", "1073741824").at_least(1_048_576).implemented(),
+    long("retention.bytes", "-1")
+        .at_least(-1)
+        .described("The size of a partition above which its oldest segments are deleted. -1 means no limit."),
+    long("retention.ms", "604800000")
+        .at_least(-1)
+        .described("The age at which records may be deleted. -1 keeps them permanently."),
+    int("segment.bytes", "1073741824")
+        .at_least(1_048_576)
+        .described("The size at which the active segment is closed and a new one begins."),
     int("segment.index.bytes", "10485760").at_least(4),
     long("segment.jitter.ms", "0").at_least(0),
-    long("segment.ms", "604800000").at_least(1).implemented(),
+    long("segment.ms", "604800000").at_least(1).described(
+        "The age at which the active segment is closed even if it is not full. Only closed segments are \
+             compacted.",
+    ),
     boolean("unclean.leader.election.enable", "false").only_false(allowed_values::NO_UNCLEAN_ELECTIONS),
 ];
 
