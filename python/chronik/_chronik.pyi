@@ -204,6 +204,9 @@ def translate_settings(
 def parse_listeners(config: dict[str, str], key: str) -> list[tuple[str, str, int, str]]:
     """Returns the name, host, port and security protocol of each listener for clients in the setting ``key``."""
 
+def broker_variables() -> dict[str, str]:
+    """Returns the environment variables that set a broker setting, each with the name of that setting."""
+
 def listener_protocol(name: str, protocol_map: str) -> str:
     """Returns the security protocol of a listener: its first entry in the map, or else its name, or else PLAINTEXT."""
 

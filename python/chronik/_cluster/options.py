@@ -5,6 +5,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from datetime import timedelta
 from typing import Final, NamedTuple, get_args
 
+from .. import _chronik
 from .._common.durations import Duration as Duration  # noqa: PLC0414
 from .._common.durations import duration as duration  # noqa: PLC0414
 from .._common.suggestions import did_you_mean
@@ -22,11 +23,6 @@ NODE_ID_MAX: Final = 1_000_000
 TIMEOUT_SECONDS_MAX: Final = 3600.0
 
 READ_GATE_SETTING: Final = "chronik.test.gate"
-# Environment variables that provide the defaults of these settings. chronik-server reads them too.
-_VARIABLES: Final = {
-    "CHRONIK_FETCH_FROM_FOLLOWERS": "chronik.fetch.from.followers",
-    "CHRONIK_FETCH_FOLLOWER_MAX_WAIT_MS": "chronik.fetch.follower.max.wait.ms",
-}
 
 ConfigValue = str | int | float | bool | timedelta
 # The last part of the name of a Kafka setting that is a duration.
@@ -186,7 +182,8 @@ def _format_argument(argument: str, value: object) -> str:
 
 
 def _environment_settings() -> dict[str, str]:
-    return {name: os.environ[variable] for variable, name in _VARIABLES.items() if variable in os.environ}
+    variables = _chronik.broker_variables()
+    return {name: os.environ[variable] for variable, name in variables.items() if variable in os.environ}
 
 
 def _validate_per_node_list(argument: str, value: object, nodes: int) -> list[object]:

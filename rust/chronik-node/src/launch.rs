@@ -8,12 +8,14 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::rc::Rc;
+use std::str::FromStr;
 use std::sync::Arc;
 
 use chronik_broker::Profile;
 use chronik_broker::{BrokerConfig, Interceptions, LocalFuture, NodeState, ProducerIdBase, Timeline};
 use chronik_log::Disk;
 use chronik_metadata::Endpoint;
+use chronik_metadata::config_catalogue::broker_key;
 use chronik_replica::{Faults, GateMode, HostConfig, MemoryBudget, MemoryUse, SyncMode};
 use chronik_transport::connection::ClientMemory;
 use chronik_wire::level::Level;
@@ -59,8 +61,6 @@ pub(crate) struct NodeSetup {
     pub(crate) rack: Option<String>,
     /// The broker configuration, already validated against the catalogue.
     pub(crate) config: BTreeMap<String, String>,
-    pub(crate) fetch_from_followers: bool,
-    pub(crate) gate_cap_ms: u64,
     pub(crate) gate: GateMode,
     pub(crate) profile: Profile,
     pub(crate) sync: SyncMode,
@@ -84,21 +84,20 @@ pub(crate) struct NodeSetup {
 }
 
 impl NodeSetup {
-    /// Sets the broker configuration. Its keys for follower fetches and the read gate override the
-    /// corresponding options. The catalogue has already validated their values.
+    /// Sets the broker configuration, whose key for the read gate overrides the corresponding option.
     pub(crate) fn with_config(mut self, config: BTreeMap<String, String>) -> NodeSetup {
-        let value = |name: &str| config.get(name).map(String::as_str);
-        if let Some(allowed) = value("chronik.fetch.from.followers").and_then(|text| text.parse().ok()) {
-            self.fetch_from_followers = allowed;
-        }
-        if let Some(cap_ms) = value("chronik.fetch.follower.max.wait.ms").and_then(|text| text.parse().ok()) {
-            self.gate_cap_ms = cap_ms;
-        }
-        if let Some(gate) = value("chronik.test.gate") {
+        if let Some(gate) = config.get("chronik.test.gate") {
             self.gate = if gate == "off" { GateMode::Off } else { GateMode::On };
         }
         self.config = config;
         self
+    }
+
+    /// Returns the value or the default of a broker key that cannot change at run time.
+    fn setting<T: FromStr>(&self, name: &str) -> T {
+        let value = self.config.get(name).map(String::as_str).or_else(|| broker_key(name)?.default);
+        let parsed = value.and_then(|value| value.trim().to_ascii_lowercase().parse().ok());
+        parsed.unwrap_or_else(|| panic!("the catalogue has validated {name}"))
     }
 
     /// Sets `log.dirs` to the node's actual data directory, or removes it if there is none, regardless of the
@@ -120,6 +119,7 @@ impl NodeSetup {
     pub(crate) fn build_start_plan(&self, shards: &Arc<[Arc<ShardPort>]>) -> NodePlan {
         let incarnation = os_random_u64();
         let memory = MemoryBudget::new(self.memory_limit_bytes);
+        let gate_cap_ms = self.setting("chronik.fetch.follower.max.wait.ms");
         let config = BrokerConfig {
             node: self.node,
             incarnation,
@@ -138,8 +138,8 @@ impl NodeSetup {
             cluster_id_proposal: new_cluster_id(),
             broker_config: self.config.clone(),
             defaulted_keys: self.defaulted_keys.clone(),
-            fetch_from_followers: self.fetch_from_followers,
-            gate_cap_ms: self.gate_cap_ms,
+            fetch_from_followers: self.setting("chronik.fetch.from.followers"),
+            gate_cap_ms,
             peer_timeout_ms: self.profile.peer_timeout_ms,
             disk_stall_timeout_ms: self.profile.disk_stall_timeout_ms,
             shards: shards.len(),
@@ -169,7 +169,7 @@ impl NodeSetup {
                 election_ticks: self.profile.election_ticks,
                 heartbeat_ticks: self.profile.heartbeat_ticks,
                 peer_timeout_ms: self.profile.peer_timeout_ms,
-                gate_cap_ms: self.gate_cap_ms,
+                gate_cap_ms,
                 hibernates: self.profile.hibernates,
                 reached_limits,
                 sync: self.sync,
@@ -364,8 +364,6 @@ mod tests {
             requests_admission: false,
             rack: None,
             config: BTreeMap::new(),
-            fetch_from_followers: true,
-            gate_cap_ms: 5_000,
             gate: GateMode::On,
             profile: Profile::TEST,
             sync: SyncMode::Inline,
@@ -390,7 +388,9 @@ mod tests {
         ];
         let config = keys.map(|(name, value)| (name.to_owned(), value.to_owned())).into_iter().collect();
         let setup = setup.with_config(config);
-        assert_eq!((setup.fetch_from_followers, setup.gate_cap_ms, setup.gate), (false, 700, GateMode::Off));
+        assert!(!setup.setting::<bool>("chronik.fetch.from.followers"));
+        assert_eq!(setup.setting::<u64>("chronik.fetch.follower.max.wait.ms"), 700);
+        assert_eq!(setup.gate, GateMode::Off);
     }
 
     #[test]

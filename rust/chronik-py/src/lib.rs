@@ -46,6 +46,7 @@ fn _chronik(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_class::<messages::Membership>()?;
     module.add_class::<snapshot::SnapshotFile>()?;
     module.add_function(wrap_pyfunction!(settings::setting_name, module)?)?;
+    module.add_function(wrap_pyfunction!(settings::broker_variables, module)?)?;
     module.add_function(wrap_pyfunction!(settings::translate_settings, module)?)?;
     module.add_function(wrap_pyfunction!(settings::parse_listeners, module)?)?;
     module.add_function(wrap_pyfunction!(settings::listener_protocol, module)?)?;

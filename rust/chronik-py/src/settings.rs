@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use chronik_node::ClusterError;
+use chronik_node::config_catalogue::broker_keys;
 use chronik_server::kafka::{listeners, variables};
 use chronik_server::test_cluster::{self, TestSettings, TestSettingsError};
 use pyo3::prelude::*;
@@ -22,6 +23,12 @@ fn invalid(message: String) -> BindingError {
 #[pyfunction]
 pub(crate) fn setting_name(name: &str) -> String {
     variables::setting_name(name).unwrap_or_else(|| name.to_owned())
+}
+
+/// Returns the environment variables that set a broker setting, each with the name of that setting.
+#[pyfunction]
+pub(crate) fn broker_variables() -> BTreeMap<&'static str, &'static str> {
+    broker_keys().iter().filter_map(|key| Some((key.server_names.variable?, key.name))).collect()
 }
 
 /// Translates variables as `chronik-server` does. Returns the fields of [`TestSettings`].

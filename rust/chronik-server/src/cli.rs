@@ -7,12 +7,12 @@ use std::sync::LazyLock;
 use chronik_node::config_catalogue::{SettingName, broker_key, displayable_name};
 use chronik_wire::level::LevelSupport;
 use clap::error::ErrorKind;
-use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
+use clap::{Arg, ArgAction, ArgMatches, CommandFactory, FromArgMatches, Parser, Subcommand};
 
+use crate::catalogue::{self, Row};
 use crate::cluster::ClusterOptions;
 use crate::disaster::DisasterCommand;
 use crate::dump::DumpOptions;
-use crate::env;
 use crate::health::HealthOptions;
 use crate::layers::VALUE_SEPARATOR;
 use crate::repair::RepairOptions;
@@ -31,8 +31,9 @@ static VERSION: LazyLock<String> = LazyLock::new(|| {
 struct CommandLine {
     #[command(subcommand)]
     command: Option<Command>,
-    #[command(flatten)]
-    options: Options,
+    /// Validate the configuration, print it and exit. With `cluster describe`: exit with 1 if there is a problem
+    #[arg(long, global = true)]
+    check: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
@@ -74,73 +75,6 @@ enum Command {
     Cluster(ClusterOptions),
 }
 
-#[derive(Debug, Args)]
-struct Options {
-    /// Configuration file: TOML, or Kafka's server.properties
-    #[arg(long, global = true, value_name = "FILE")]
-    config: Option<String>,
-    /// Id of this node, as in the list of peers
-    #[arg(long, global = true, value_name = "ID")]
-    node_id: Option<String>,
-    /// Host or host:port of the Kafka listener
-    #[arg(long, global = true, value_name = "ADDRESS")]
-    bind: Option<String>,
-    /// Port of the Kafka listener
-    #[arg(long, global = true, value_name = "PORT")]
-    kafka_port: Option<String>,
-    /// Host or host:port advertised to clients
-    #[arg(long, global = true, value_name = "ADDRESS")]
-    advertise: Option<String>,
-    /// Raft listener of this node, host:port
-    #[arg(long, global = true, value_name = "ADDRESS")]
-    raft_addr: Option<String>,
-    /// Raft listeners of a running cluster to join, or to remove a node from: host:port,...
-    #[arg(long, global = true, value_name = "ADDRESSES")]
-    join: Option<String>,
-    /// When a node on an empty disk regains its vote by itself: never or safe
-    #[arg(long, global = true, value_name = "WHEN")]
-    auto_readmit: Option<String>,
-    /// Port of a second listener on which this node serves reads from its own replicas
-    #[arg(long, global = true, value_name = "PORT")]
-    pinned_port: Option<String>,
-    /// Port (on loopback) or host:port for the web UI, metrics and health checks
-    #[arg(long, global = true, value_name = "PORT")]
-    http: Option<String>,
-    /// Port (on loopback) or host:port for the Schema Registry
-    #[arg(long, global = true, value_name = "PORT")]
-    schema_registry: Option<String>,
-    /// Host names accepted in HTTP requests, in addition to the bound and advertised ones
-    #[arg(long, global = true, value_name = "NAMES")]
-    http_hosts: Option<String>,
-    /// Port for metrics and health checks only, on the host of the Kafka listener
-    #[arg(long, global = true, value_name = "PORT")]
-    metrics_port: Option<String>,
-    /// Rack of this node
-    #[arg(long, global = true, value_name = "NAME")]
-    rack: Option<String>,
-    /// Data directory, created if missing
-    #[arg(long, global = true, value_name = "DIRECTORY")]
-    data_dir: Option<String>,
-    /// When a replica acknowledges a write: fsync (once synced) or os (once written)
-    #[arg(long, global = true, value_name = "MODE")]
-    durability: Option<String>,
-    /// Number of threads that serve partitions
-    #[arg(long, global = true, value_name = "NUMBER")]
-    shards: Option<String>,
-    /// Memory that the node stays within, such as 512MiB or 2GiB
-    #[arg(long, global = true, value_name = "SIZE")]
-    memory_limit: Option<String>,
-    /// Log filter: a level, or comma-separated target=level pairs
-    #[arg(long, global = true, value_name = "FILTER")]
-    log: Option<String>,
-    /// Kafka broker setting; may be repeated
-    #[arg(long, global = true, value_name = "NAME=VALUE")]
-    set: Vec<String>,
-    /// Validate the configuration, print it and exit. With `cluster describe`: exit with 1 if there is a problem
-    #[arg(long, global = true)]
-    check: bool,
-}
-
 /// The operation that the command line selects.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Action {
@@ -180,7 +114,10 @@ pub(crate) struct Invocation {
 /// Parses the arguments, of which the first is the program name. `Err` carries the text to print, including
 /// the output of `--help` and `--version`.
 pub(crate) fn parse(args: impl IntoIterator<Item = std::ffi::OsString>) -> Result<Invocation, clap::Error> {
-    let mut command = CommandLine::command().long_version(VERSION.as_str()).after_help(env::help_text());
+    let mut command = CommandLine::command()
+        .long_version(VERSION.as_str())
+        .after_help(variables_help())
+        .args(catalogue::rows().filter_map(to_argument));
     let args: Vec<_> = args.into_iter().collect();
     let matches = command.try_get_matches_from_mut(&args).map_err(|error| {
         let is_unexpected = matches!(error.kind(), ErrorKind::InvalidSubcommand | ErrorKind::UnknownArgument);
@@ -204,7 +141,7 @@ pub(crate) fn parse(args: impl IntoIterator<Item = std::ffi::OsString>) -> Resul
         Some(Command::Repair(options)) => Action::Repair(options),
         Some(Command::Level { raise }) => Action::Level { raise },
     };
-    Ok(Invocation { action, ..Invocation::from(parsed.options) })
+    Ok(Invocation { flags: given_flags(&matches), action, check: parsed.check })
 }
 
 /// Replaces clap's message, which would print the unexpected argument. If a secret is not quoted, the shell
@@ -219,38 +156,29 @@ fn has_sensitive_setting(args: &[std::ffi::OsString]) -> bool {
     })
 }
 
-impl From<Options> for Invocation {
-    fn from(options: Options) -> Invocation {
-        let mut flags = BTreeMap::new();
-        let texts = [
-            ("--config", options.config),
-            ("--node-id", options.node_id),
-            ("--bind", options.bind),
-            ("--kafka-port", options.kafka_port),
-            ("--advertise", options.advertise),
-            ("--raft-addr", options.raft_addr),
-            ("--join", options.join),
-            ("--auto-readmit", options.auto_readmit),
-            ("--pinned-port", options.pinned_port),
-            ("--http", options.http),
-            ("--schema-registry", options.schema_registry),
-            ("--http-hosts", options.http_hosts),
-            ("--metrics-port", options.metrics_port),
-            ("--rack", options.rack),
-            ("--data-dir", options.data_dir),
-            ("--durability", options.durability),
-            ("--shards", options.shards),
-            ("--memory-limit", options.memory_limit),
-            ("--log", options.log),
-            ("--set", (!options.set.is_empty()).then(|| options.set.join(VALUE_SEPARATOR))),
-        ];
-        for (name, text) in texts {
-            if let Some(text) = text {
-                flags.insert(name, text);
-            }
-        }
-        Invocation { flags, action: Action::Start, check: options.check }
-    }
+fn to_argument(row: Row) -> Option<Arg> {
+    let flag = row.names.flag?;
+    let action = if row.names == catalogue::SET.row.names { ArgAction::Append } else { ArgAction::Set };
+    let argument = Arg::new(flag).long(flag.trim_prefix("--")).value_name(row.value_name);
+    Some(argument.action(action).global(true).help(row.help()))
+}
+
+fn given_flags(matches: &ArgMatches) -> BTreeMap<&'static str, String> {
+    let with_value = |flag| {
+        let values: Vec<&str> = matches.get_many::<String>(flag)?.map(String::as_str).collect();
+        Some((flag, values.join(VALUE_SEPARATOR)))
+    };
+    catalogue::rows().filter_map(|row| with_value(row.names.flag?)).collect()
+}
+
+/// Returns the table of environment variables that is printed at the end of `--help`.
+fn variables_help() -> String {
+    let line = |row: Row| Some(format!("  {:<35} {}\n", row.names.variable?, row.help()));
+    format!(
+        "Environment variables (flags override them, and they override the configuration file; Kafka's KAFKA_* \
+         variables apply too):\n{}",
+        catalogue::rows().filter_map(line).collect::<String>()
+    )
 }
 
 #[cfg(test)]

@@ -14,40 +14,8 @@ use toml::de::{DeTable, DeValue};
 
 use crate::findings::Findings;
 use crate::kafka::properties::{self, MalformedEscape, Property};
-use crate::misplaced;
+use crate::{catalogue, misplaced};
 
-/// The supported keys. A key inside a table is written as `table.key`.
-const KEYS: &[&str] = &[
-    "enabled",
-    "node_id",
-    "join",
-    "auto_readmit",
-    "replication_factor",
-    "min_insync_replicas",
-    "rack",
-    "data_dir",
-    "durability",
-    "segment_size",
-    "shards",
-    "memory_limit",
-    "kafka_port",
-    "pinned_port",
-    "http",
-    "schema_registry",
-    "http_hosts",
-    "metrics_port",
-    "fetch_from_followers",
-    "fetch_follower_max_wait_ms",
-    "log",
-    "bind.kafka",
-    "bind.raft",
-    "advertise.kafka",
-    "defaults.bind",
-    "defaults.advertise",
-    "kafka_variables",
-];
-/// The keys whose value may also be a list.
-const LIST_KEYS: &[&str] = &["join", "http_hosts"];
 /// Keys of a `[[peers]]` table.
 const PEER_KEYS: &[&str] = &["id", "addr", "raft_port", "kafka", "raft"];
 
@@ -72,7 +40,7 @@ pub(crate) struct PeerTable {
 /// The recognized contents of a configuration file.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct ConfigFile {
-    /// The values of the keys in [`KEYS`]. A list is joined with commas.
+    /// The values of the keys in the catalogue. A list is joined with commas.
     pub(crate) values: BTreeMap<&'static str, FileValue>,
     /// The values of keys in a variant spelling, such as `node-id` or `nodeId`, by their canonical key. An
     /// entry in `values` takes precedence.
@@ -152,9 +120,10 @@ fn looks_like_kafka_properties(text: &str) -> bool {
     !has_own_keys(text) && leading_words(text).any(|word| config_catalogue::broker_key(word).is_some())
 }
 
-/// Whether a line is a table header or sets one of [`KEYS`].
+/// Whether a line is a table header or sets one of the server's own keys.
 fn has_own_keys(text: &str) -> bool {
-    leading_words(text).any(|word| word.starts_with('[') || find_key_in_any_spelling(word, KEYS).is_some())
+    leading_words(text)
+        .any(|word| word.starts_with('[') || find_key_in_any_spelling(word, catalogue::keys()).is_some())
 }
 
 fn leading_words(text: &str) -> impl Iterator<Item = &str> {
@@ -267,7 +236,7 @@ impl TomlReader<'_> {
         file: &mut ConfigFile,
         findings: &mut Findings,
     ) {
-        let known = KEYS.iter().find(|known| **known == key);
+        let known = catalogue::keys().find(|known| *known == key);
         if known.is_none() || value.is_table() {
             let misplaced = self.find_kafka_settings(key.clone(), location.clone(), value);
             if !misplaced.is_empty() {
@@ -286,16 +255,16 @@ impl TomlReader<'_> {
             }
         }
         let text_of = |known| {
-            scalar_text(value)
-                .or_else(|| LIST_KEYS.contains(&known).then(|| array_as_comma_list(value)).flatten())
+            let is_list = catalogue::rows().any(|row| row.is_list && row.names.key == Some(known));
+            scalar_text(value).or_else(|| array_as_comma_list(value).filter(|_| is_list))
         };
         let Some(known) = known else {
-            if let Some((known, text)) =
-                find_key_in_any_spelling(&key, KEYS).and_then(|known| Some((known, text_of(known)?)))
+            if let Some((known, text)) = find_key_in_any_spelling(&key, catalogue::keys())
+                .and_then(|known| Some((known, text_of(known)?)))
             {
                 file.variant_spellings.insert(known, FileValue { text, location });
             } else {
-                let all = KEYS.iter().copied().chain(["peers", "cluster", "config", "bind", "advertise"]);
+                let all = catalogue::keys().chain(["peers", "cluster", "config", "bind", "advertise"]);
                 findings.warn(location, unknown_key_message(&key, all));
             }
             return;
@@ -325,7 +294,7 @@ impl TomlReader<'_> {
         for (key, value) in table {
             let location = self.location(key.span().start);
             let key = key.get_ref().as_ref();
-            match (find_key_in_any_spelling(key, PEER_KEYS), scalar_text(value.get_ref())) {
+            match (find_key_in_any_spelling(key, PEER_KEYS.iter().copied()), scalar_text(value.get_ref())) {
                 (Some(known), Some(text)) if known == key || !peer_table.values.contains_key(known) => {
                     peer_table.values.insert(known, FileValue { text, location });
                 }
@@ -397,13 +366,16 @@ fn array_as_comma_list(value: &DeValue<'_>) -> Option<String> {
 
 /// Returns the known key that equals `key` if case, underscores and dashes are ignored. For example,
 /// `node-id`, `nodeId` and `NODE_ID` all match `node_id`.
-fn find_key_in_any_spelling(key: &str, known: &[&'static str]) -> Option<&'static str> {
+fn find_key_in_any_spelling(
+    key: &str,
+    mut known: impl Iterator<Item = &'static str>,
+) -> Option<&'static str> {
     let normalize = |key: &str| key.replace(['_', '-'], "").to_ascii_lowercase();
-    known.iter().copied().find(|known| normalize(known) == normalize(key))
+    known.find(|known| normalize(known) == normalize(key))
 }
 
 fn unknown_peer_key_message(key: &str) -> String {
-    if find_key_in_any_spelling(key, KEYS).is_some() {
+    if find_key_in_any_spelling(key, catalogue::keys()).is_some() {
         format!(
             "{key} is ignored because keys after [[peers]] belong to that peer; move it above the first \
              table"

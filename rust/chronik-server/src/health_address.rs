@@ -8,14 +8,15 @@ use std::path::PathBuf;
 
 use chronik_node::HostPort;
 
-use crate::env;
+use crate::catalogue::DEFAULT_DATA_DIR;
 use crate::health::Target;
 
 /// The file has the node ID and the address, separated by a space.
 pub(crate) const FILE_NAME: &str = "health.endpoint";
 
 fn path() -> Option<PathBuf> {
-    let directory = std::env::var_os(env::DEFAULT_DATA_DIR.name).filter(|directory| !directory.is_empty())?;
+    let directory =
+        std::env::var_os(DEFAULT_DATA_DIR.variable()).filter(|directory| !directory.is_empty())?;
     Some(PathBuf::from(directory).join(FILE_NAME))
 }
 

@@ -8,7 +8,10 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::path::PathBuf;
 
-use crate::env::{self, Variable};
+use chronik_node::config_catalogue::ServerNames;
+
+use crate::catalogue::Setting;
+use crate::env;
 use crate::file::ConfigFile;
 use crate::findings::Findings;
 
@@ -68,20 +71,16 @@ impl<T> Sourced<T> {
         Sourced { value, source: Source::Default }
     }
 
+    /// Returns the default of a setting whose default is a value.
+    pub(crate) fn default_of(setting: &Setting<T>) -> Sourced<T> {
+        let parsed = setting.row.default.and_then(|default| (setting.parse)(default).ok());
+        Sourced::default_value(parsed.expect("the row has a valid default"))
+    }
+
     /// Wraps a derived value. `from` explains how it was derived.
     pub(crate) fn derived(value: T, from: impl Into<String>) -> Sourced<T> {
         Sourced { value, source: Source::Derived(from.into()) }
     }
-}
-
-/// The names of one setting in each configuration source.
-#[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Setting {
-    /// The flag, including its leading dashes.
-    pub(crate) flag: Option<&'static str>,
-    pub(crate) variable: Option<Variable>,
-    /// The key in the configuration file.
-    pub(crate) key: Option<&'static str>,
 }
 
 /// The configuration sources: flags, environment variables and the configuration file.
@@ -98,18 +97,18 @@ impl Layers<'_> {
     ///
     /// An empty variable counts as unset, because shells and Compose files commonly unset a variable that
     /// way. A Kubernetes service link also counts as unset.
-    pub(crate) fn lookup_text(&self, setting: Setting) -> Option<Sourced<String>> {
+    pub(crate) fn lookup_text(&self, setting: ServerNames) -> Option<Sourced<String>> {
         if let Some(flag) = setting.flag
             && let Some(text) = self.flags.get(flag)
         {
             return Some(Sourced { value: text.clone(), source: Source::Flag(flag) });
         }
         if let Some(variable) = setting.variable
-            && let Some(text) = self.environment.get(variable.name).map(|text| env::unquote(text))
+            && let Some(text) = self.environment.get(variable).map(|text| env::unquote(text))
             && !text.is_empty()
             && !env::is_kubernetes_service_link(text)
         {
-            return Some(Sourced { value: text.to_owned(), source: Source::Environment(variable.name) });
+            return Some(Sourced { value: text.to_owned(), source: Source::Environment(variable) });
         }
         let key = setting.key?;
         let entry = self.file.values.get(key).or_else(|| self.file.variant_spellings.get(key))?;
@@ -128,11 +127,26 @@ impl Layers<'_> {
 
     /// Parses the effective value of a setting. Returns `None` if the setting is unset or invalid, and
     /// records an error if it is invalid.
-    pub(crate) fn parse_value<T, E: fmt::Display>(
+    pub(crate) fn get<T>(&self, setting: &Setting<T>, findings: &mut Findings) -> Option<Sourced<T>> {
+        self.parse_value(setting.row.names, findings, setting.parse)
+    }
+
+    /// Like [`Layers::get`], with a further step whose error is recorded in the same way.
+    pub(crate) fn get_checked<T, U>(
         &self,
-        setting: Setting,
+        setting: &Setting<T>,
         findings: &mut Findings,
-        parse: impl FnOnce(&str) -> Result<T, E>,
+        check: impl FnOnce(T) -> Result<U, String>,
+    ) -> Option<Sourced<U>> {
+        self.parse_value(setting.row.names, findings, |text| (setting.parse)(text).and_then(check))
+    }
+
+    /// Like [`Layers::get`], for a setting that has no row in the server's catalogue.
+    pub(crate) fn parse_value<T>(
+        &self,
+        setting: ServerNames,
+        findings: &mut Findings,
+        parse: impl FnOnce(&str) -> Result<T, String>,
     ) -> Option<Sourced<T>> {
         let text = self.lookup_text(setting)?;
         match parse(text.value.trim()) {
@@ -142,53 +156,31 @@ impl Layers<'_> {
                     (Source::File(location), Some(key)) => format!("{location}: {key}"),
                     (source, _) => source.to_string(),
                 };
-                findings.error(location, error.to_string());
+                findings.error(location, error);
                 None
             }
         }
     }
 }
 
-/// Returns a parser for integers from `min` to `max`, inclusive.
-pub(crate) fn integer_parser(min: u64, max: u64) -> impl FnOnce(&str) -> Result<u64, String> {
-    move |text| match text.parse::<u64>() {
-        Ok(number) if (min..=max).contains(&number) => Ok(number),
-        _ => Err(format!("\"{text}\" is not an integer from {min} to {max}")),
-    }
-}
-
-pub(crate) fn parse_port(text: &str) -> Result<u16, String> {
-    text.parse().map_err(|_| format!("\"{text}\" is not a valid port; expected a number from 0 to 65535"))
-}
-
-/// Parses a boolean. Accepts `true`, `1`, `yes` and `on`, and their opposites, in any case.
-pub(crate) fn parse_bool(text: &str) -> Result<bool, String> {
-    match text.to_ascii_lowercase().as_str() {
-        "true" | "1" | "yes" | "on" => Ok(true),
-        "false" | "0" | "no" | "off" => Ok(false),
-        _ => Err(format!("\"{text}\" is not a boolean; expected true or false")),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    const NODE_ID: Setting =
-        Setting { flag: Some("--node-id"), variable: Some(env::NODE_ID), key: Some("node_id") };
+    use crate::catalogue::NODE_ID;
+    use crate::values::parse_bool;
 
     fn resolve_node_id(
         flag: Option<&str>,
         variable: Option<&str>,
         file: &str,
-    ) -> (Option<Sourced<u64>>, Findings) {
+    ) -> (Option<Sourced<i32>>, Findings) {
         let mut findings = Findings::default();
         let flags = flag.map(|text| ("--node-id", text.to_owned())).into_iter().collect();
         let environment =
             variable.map(|text| ("CHRONIK_NODE_ID".to_owned(), text.to_owned())).into_iter().collect();
         let file = ConfigFile::parse("node.toml", file, &mut findings);
         let layers = Layers { flags: &flags, environment: &environment, file };
-        let value = layers.parse_value(NODE_ID, &mut findings, integer_parser(0, 9));
+        let value = layers.get(&NODE_ID, &mut findings);
         (value, findings)
     }
 
@@ -206,13 +198,13 @@ mod tests {
     #[test]
     fn invalid_value_reports_its_source_and_does_not_fall_back() {
         for (flag, variable, file, line) in [
-            (Some("x"), None, "node_id = 3", "--node-id: \"x\" is not an integer from 0 to 9"),
-            (None, Some("10"), "", "CHRONIK_NODE_ID: \"10\" is not an integer from 0 to 9"),
-            (None, None, "node_id = -1", "node.toml:1: node_id: \"-1\" is not an integer from 0 to 9"),
+            (Some("x"), None, "node_id = 3", "--node-id: \"x\""),
+            (None, Some("1.0"), "", "CHRONIK_NODE_ID: \"1.0\""),
+            (None, None, "node_id = -1", "node.toml:1: node_id: \"-1\""),
         ] {
             let (value, findings) = resolve_node_id(flag, variable, file);
             assert_eq!(value, None);
-            assert_eq!(findings.errors[0].to_string(), line);
+            assert!(findings.errors[0].to_string().starts_with(&format!("{line} is not a valid node id")));
         }
     }
 

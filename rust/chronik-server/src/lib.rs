@@ -1,7 +1,8 @@
 //! `chronik-server` runs one node per process, configured by a TOML file, environment variables and flags.
 //!
-//! `cli` parses the arguments. `settings` resolves the flags, the environment (`env`), the file (`file`) and
-//! Kafka's own configuration (`kafka`) into valid settings or a list of errors, and `table` prints each setting with its source. `serve` then
+//! `catalogue` has one row for each setting, and `cli` parses the arguments. `settings` resolves the flags, the
+//! environment, the file (`file`) and Kafka's own configuration (`kafka`) into valid settings or a list of errors, and
+//! `table` prints each setting with its source. `serve` then
 //! runs the node until it receives a signal. The other subcommands are in `health`, which checks a running
 //! node, `dump`, which prints a data directory, and `level`, which prints and raises the cluster level.
 //! `disaster` has `backup`, `restore` and `recover`, and `cluster` describes and changes a running cluster.
@@ -15,12 +16,13 @@
     reason = "these macros panic on a closed pipe; use `output`"
 )]
 
+pub mod catalogue;
 mod cli;
 mod cluster;
 mod disaster;
 mod dump;
 mod encoding;
-pub mod env;
+mod env;
 mod file;
 pub mod findings;
 mod health;
@@ -42,6 +44,7 @@ pub mod settings;
 pub mod size;
 pub mod table;
 pub mod test_cluster;
+mod values;
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -52,8 +55,8 @@ use chronik_node::Profile;
 use cli::Action;
 use dump::{DumpError, DumpOutcome};
 pub use layers::{Source, Sourced};
-pub use loading::check_kafka_key;
 use settings::Settings;
+pub use values::check_kafka_key;
 
 /// The command succeeded, or the node shut down cleanly.
 const EXIT_OK: i32 = 0;

@@ -5,10 +5,11 @@ use std::fs::File;
 use std::io::Read;
 use std::path::Path;
 
-use chronik_node::{DirectoryContents, config_catalogue};
+use chronik_node::DirectoryContents;
 
 use crate::findings::Findings;
 use crate::settings::{self, ConfigInputs, Settings};
+use crate::values::check_kafka_key;
 use crate::{encoding, output, platform};
 
 /// The size limit of the configuration file, and of a file that a setting refers to.
@@ -71,11 +72,4 @@ pub(crate) fn read_text(path: &Path) -> Result<String, String> {
     } else {
         encoding::decode_config_file(bytes)
     }
-}
-
-/// Validates a single Kafka setting against the catalogue, so that each warning or error can be reported with
-/// the location of that setting.
-pub fn check_kafka_key(name: &str, value: &str) -> Result<Vec<String>, Vec<String>> {
-    let config = BTreeMap::from([(name.to_owned(), value.to_owned())]);
-    config_catalogue::check_broker_config(&config).map(|(_, warnings)| warnings)
 }

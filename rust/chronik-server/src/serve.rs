@@ -16,7 +16,7 @@ use crate::layers::Source;
 use crate::platform::Signals;
 use crate::settings::Settings;
 use crate::settings::replication::{KAFKA_MIN_INSYNC_REPLICAS, KAFKA_REPLICATION_FACTOR};
-use crate::settings::storage::KAFKA_SEGMENT_BYTES;
+use crate::values::KAFKA_SEGMENT_BYTES;
 use crate::{health_address, notify};
 
 /// How often a starting node logs that it is not ready yet, and checks for members that it has no way to
@@ -379,8 +379,6 @@ pub(crate) fn node_options(settings: &Settings) -> NodeOptions {
         .filter(|(_, source)| matches!(source, Source::Default | Source::Derived(_)))
         .map(|(name, _)| name.to_owned())
         .collect(),
-        fetch_from_followers: settings.fetch_from_followers.value,
-        gate_cap_ms: settings.gate_cap_ms.value,
         ..NodeOptions::new(NodeId(own_id))
     }
 }

@@ -61,12 +61,9 @@ pub fn format_settings_table(settings: &Settings) -> String {
     if let Some((value, source)) = settings.rack.as_ref().map(value_and_source) {
         row("rack", value, source);
     }
-    let fetch_from_followers = value_and_source(&settings.fetch_from_followers);
     for (name, (value, source)) in [
         ("replication_factor", value_and_source(&settings.replication_factor)),
         ("min_insync_replicas", value_and_source(&settings.min_insync_replicas)),
-        ("fetch_from_followers", fetch_from_followers),
-        ("fetch_follower_max_wait_ms", value_and_source(&settings.gate_cap_ms)),
         ("durability", value_and_source(&settings.durability)),
         ("segment_size", value_and_source(&settings.segment_bytes)),
         ("shards", value_and_source(&settings.shards)),

@@ -16,7 +16,8 @@ use crate::kafka::listeners::{ADVERTISED_LISTENERS, LISTENERS};
 use crate::kafka::translation::{self, BrokerSettings, CLIENT_AUTH, Inputs, JVM_OPTIONS};
 use crate::kafka::variables::{FILE_VARIABLES, setting_name, why_without_effect};
 use crate::layers::{Source, Sourced};
-use crate::loading::{self, check_kafka_key};
+use crate::loading;
+use crate::values::check_kafka_key;
 
 const STOPS_SERVER: &str = "and chronik-server would not start";
 

@@ -5,7 +5,8 @@ use chronik_wire::level::Level;
 use super::allowed_values;
 use super::key::ConflictRule::{False, Intersection, Largest, MostCommon, Own};
 use super::key::{
-    ConfigKey, ConfigKind, boolean, class, double, int, list, long, short, string, without_default,
+    ConfigKey, ConfigKind, ServerNames, boolean, class, double, int, list, long, short, string,
+    without_default,
 };
 use crate::command::ConfigRules;
 
@@ -45,11 +46,11 @@ static CHRONIK: &[ConfigKey] = &[
         ),
     boolean("chronik.acls.unconfirmed", "false").cluster_wide().needs_level(Level::V9).described(
         "Whether only super users have access. A repair or a restore sets it, and you unset it to \
-             [confirm the ACLs](../operating/restore.md#confirm-the-acls).",
+         [confirm the ACLs](../operating/restore.md#confirm-the-acls).",
     ),
     string("chronik.retention.pause", "").cluster_wide().needs_level(Level::V9).described(
         "The period that does not count toward the age of records, as `FROM..TO` in milliseconds since \
-             1970. A [restore](../operating/restore.md#retention) sets it.",
+         1970. A [restore](../operating/restore.md#retention) sets it.",
     ),
     long("chronik.dead.node.timeout.ms", "900000")
         .at_least(1_000)
@@ -64,66 +65,79 @@ static CHRONIK: &[ConfigKey] = &[
         .described("The number of delegation tokens that one user can own."),
     int("chronik.disk.stall.timeout.ms", "3000").between(1_000, 3_600_000).unknown_to_controller().described(
         "How long one disk operation may take before the disk counts as \
-             [stalled](../operating/slow-parts.md).",
+         [stalled](../operating/slow-parts.md).",
     ),
-    boolean("chronik.fetch.from.followers", "true").described("Whether followers serve Fetch requests."),
-    int("chronik.fetch.follower.max.wait.ms", "5000").between(1, 600_000).described(
-        "The longest that a read waits for the leader to confirm the end of the log before it fails \
+    boolean("chronik.fetch.from.followers", "true")
+        .also_named(ServerNames {
+            flag: None,
+            variable: Some("CHRONIK_FETCH_FROM_FOLLOWERS"),
+            key: Some("fetch_from_followers"),
+        })
+        .described("Whether followers serve Fetch requests."),
+    int("chronik.fetch.follower.max.wait.ms", "5000")
+        .also_named(ServerNames {
+            flag: None,
+            variable: Some("CHRONIK_FETCH_FOLLOWER_MAX_WAIT_MS"),
+            key: Some("fetch_follower_max_wait_ms"),
+        })
+        .between(1, 600_000)
+        .described(
+            "The longest that a read waits for the leader to confirm the end of the log before it fails \
              with a retriable error.",
-    ),
+        ),
     string("chronik.kafka.version", "4.4").one_of(allowed_values::KAFKA_RELEASES).described(
         "The Apache Kafka release whose [API versions and feature levels](kafka-apis.md) clients are \
-             offered.",
+         offered.",
     ),
     long("chronik.level.rise.delay.ms", "600000").at_least(-1).unknown_to_controller().described(
         "How long after all nodes support the next [cluster level](versioning.md#cluster-levels) this \
-             node allows the rise, which ends the rollback. -1 holds the level until it is raised by hand. \
-             Unless this is set, a single node does not wait.",
+         node allows the rise, which ends the rollback. -1 holds the level until it is raised by hand. \
+         Unless this is set, a single node does not wait.",
     ),
     int("chronik.node.heartbeat.interval.ms", "150").between(10, 10_000).unknown_to_controller().described(
         "The interval at which a node sends a heartbeat to every other node; 40 in a test cluster. It \
-             must be at most a third of `chronik.node.timeout.ms` on every node.",
+         must be at most a third of `chronik.node.timeout.ms` on every node.",
     ),
     int("chronik.node.timeout.ms", "600").between(100, 60_000).unknown_to_controller().described(
         "The time without a message after which a node treats another one as down; 160 in a test \
-             cluster.",
+         cluster.",
     ),
     list("chronik.pinned.listeners", "").described(
         "The names of listeners that act as pinned addresses. A client that connects through one reads \
-             from that node, whichever node is the leader.",
+         from that node, whichever node is the leader.",
     ),
     int("chronik.raft.election.timeout.ms", "500").between(100, 30_000).unknown_to_controller().described(
         "The minimum time without a message from its leader after which a replica starts an election; \
-             150 in a test cluster. The actual timeout is random and up to twice as long.",
+         150 in a test cluster. The actual timeout is random and up to twice as long.",
     ),
     int("chronik.raft.heartbeat.interval.ms", "100").between(10, 10_000).unknown_to_controller().described(
         "The interval at which the leader of a partition in use sends heartbeats; 30 in a test cluster. \
-             It must be at most a third of `chronik.raft.election.timeout.ms` on every node.",
+         It must be at most a third of `chronik.raft.election.timeout.ms` on every node.",
     ),
     without_default("chronik.raft.secret", ConfigKind::Password).described(
         "A shared secret with which nodes authenticate each other. It must have at least 16 characters \
-             and be the same on all nodes. It does not encrypt traffic.",
+         and be the same on all nodes. It does not encrypt traffic.",
     ),
     without_default("chronik.raft.secret.previous", ConfigKind::Password).unknown_to_controller().described(
         "The secret that is being [replaced](../operating/security.md#replace-the-peer-secret). The \
-             node also accepts peers that still have it.",
+         node also accepts peers that still have it.",
     ),
     boolean("chronik.raft.secret.required", "true").described(
         "Whether peers must know the shared secret. Set it to `false` only while introducing a secret \
-             to a running cluster.",
+         to a running cluster.",
     ),
     without_default("chronik.raft.ssl.crl.location", ConfigKind::String).described(
         "A file of certificate revocation lists that new connections between nodes are checked against.",
     ),
     without_default("chronik.raft.ssl.key.location", ConfigKind::String).unknown_to_controller().described(
         "A PEM file with the private key, if `chronik.raft.ssl.keystore.location` has only the \
-             certificates.",
+         certificates.",
     ),
     without_default("chronik.raft.ssl.key.password", ConfigKind::Password)
         .described("The password of the private key in `chronik.raft.ssl.keystore.location`."),
     without_default("chronik.raft.ssl.keystore.location", ConfigKind::String).described(
         "A PEM or PKCS #12 file with the node's private key and certificate chain for mutual TLS \
-             between nodes.",
+         between nodes.",
     ),
     without_default("chronik.raft.ssl.keystore.password", ConfigKind::Password)
         .unknown_to_controller()
@@ -160,11 +174,11 @@ static CHRONIK: &[ConfigKey] = &[
         ),
     boolean("chronik.sasl.oauthbearer.unsecured", "false").described(
         "Whether OAUTHBEARER accepts unsigned tokens. Any client can then claim to be any user, so only \
-             test clusters allow `true`.",
+         test clusters allow `true`.",
     ),
     long("chronik.scrub.bytes.per.second", "8388608").at_least(0).unknown_to_controller().described(
         "The maximum rate at which a node reads its files to \
-             [scrub](../concepts/durability.md#scrubbing) them. 0 disables scrubbing.",
+         [scrub](../concepts/durability.md#scrubbing) them. 0 disables scrubbing.",
     ),
     long("chronik.scrub.interval.ms", "3600000")
         .between(1, 31_536_000_000)
@@ -179,12 +193,12 @@ static CHRONIK: &[ConfigKey] = &[
         .described("A PEM file with the private key, if `ssl.keystore.location` has only the certificates."),
     boolean("chronik.start.with.outdated.acls", "false").unknown_to_controller().described(
         "Whether a server starts although a deny ACL has an [outdated \
-             principal](../operating/security.md#outdated-principals), so that a super user can replace the \
-             ACL.",
+         principal](../operating/security.md#outdated-principals), so that a super user can replace the \
+         ACL.",
     ),
     string("chronik.test.gate", "on").one_of(allowed_values::ON_OFF).described(
         "`off` disables the read gate and thereby breaks the [guarantees](../concepts/guarantees.md). \
-             It exists to show that a test detects stale reads, and only test clusters allow it.",
+         It exists to show that a test detects stale reads, and only test clusters allow it.",
     ),
 ];
 
@@ -194,7 +208,7 @@ static GENERAL: &[ConfigKey] = &[
     int("broker.id", "-1").described("The same as `node.id`."),
     without_default("broker.rack", ConfigKind::String).described(
         "The rack of a server that does not set `rack`, or of every node of an in-process cluster that \
-             does not set `racks`.",
+         does not set `racks`.",
     ),
     int("broker.session.timeout.ms", "9000"),
     list("config.providers", ""),
@@ -204,7 +218,7 @@ static GENERAL: &[ConfigKey] = &[
     int("initial.broker.registration.timeout.ms", "60000"),
     int("node.id", "-1").described(
         "The ID of the first node of an in-process cluster, unless `first_node_id` is set. A server \
-             takes its ID from `node_id`, and warns if this setting differs.",
+         takes its ID from `node_id`, and warns if this setting differs.",
     ),
     int("num.io.threads", "8").at_least(1).cluster_wide(),
     int("num.network.threads", "3").at_least(1).cluster_wide(),
@@ -226,16 +240,16 @@ static NETWORK: &[ConfigKey] = &[
     ),
     long("connections.max.idle.ms", "600000").described(
         "How long a client connection may be idle before the broker closes it. A negative value means \
-             no limit.",
+         no limit.",
     ),
     long("connections.max.reauth.ms", "0").described(
         "How long a SASL session lasts before the client must authenticate again. 0 means no limit \
-             other than the expiry of a token.",
+         other than the expiry of a token.",
     ),
     without_default("control.plane.listener.name", ConfigKind::String),
     without_default("controller.listener.names", ConfigKind::List).described(
         "The entries of `listeners` that chronik ignores, because Kafka would use them for its \
-             controllers.",
+         controllers.",
     ),
     without_default("early.start.listeners", ConfigKind::List),
     without_default("inter.broker.listener.name", ConfigKind::String),
@@ -262,7 +276,7 @@ static NETWORK: &[ConfigKey] = &[
         .described("The maximum number of connections from one IP address. Further connections are closed."),
     string("max.connections.per.ip.overrides", "").cluster_wide().described(
         "Limits that replace `max.connections.per.ip` for single addresses, written as \
-             `127.0.0.1:20,[::1]:5`.",
+         `127.0.0.1:20,[::1]:5`.",
     ),
     int("queued.max.requests", "500").at_least(1),
     long("queued.max.request.bytes", "-1"),
@@ -294,12 +308,12 @@ static TOPICS: &[ConfigKey] = &[
     // Kafka's default is 1. In chronik, -1 means 3, or the number of brokers if there are fewer.
     short("default.replication.factor", "-1").minus_one_or_at_least(1).policy(MostCommon).described(
         "The replication factor of a topic that is created without one, at most the number of nodes at \
-             that time. -1 means 3.",
+         that time. -1 means 3.",
     ),
     boolean("delete.topic.enable", "true").policy(False).described("Whether topics can be deleted."),
     int("fetch.max.bytes", "57671680").at_least(1_024).described(
         "The limit on the size of the records in one Fetch response. The first batch is returned even \
-             if it is larger.",
+         if it is larger.",
     ),
     int("max.decompressed.message.bytes", "2147483639")
         .between(1, 2_147_483_639)
@@ -371,11 +385,11 @@ static LOG: &[ConfigKey] = &[
         .described("How often the broker checks for records that retention can delete."),
     int("log.retention.hours", "168").policy(Largest).described(
         "The default of the topic setting `retention.ms`, in hours. `log.retention.ms` and \
-             `log.retention.minutes` take precedence.",
+         `log.retention.minutes` take precedence.",
     ),
     without_default("log.retention.minutes", ConfigKind::Int).policy(Largest).described(
         "The default of the topic setting `retention.ms`, in minutes. `log.retention.ms` takes \
-             precedence.",
+         precedence.",
     ),
     without_default("log.retention.ms", ConfigKind::Long)
         .at_least(-1)
@@ -427,7 +441,7 @@ static LOG_CLEANER: &[ConfigKey] = &[
 static REPLICATION: &[ConfigKey] = &[
     boolean("auto.leader.rebalance.enable", "true").described(
         "Whether a node [takes back](../operating/scaling.md#leaders) the partitions of which it is the \
-             preferred leader.",
+         preferred leader.",
     ),
     int("controller.socket.timeout.ms", "30000"),
     int("fetch.purgatory.purge.interval.requests", "1000"),
@@ -504,7 +518,7 @@ static GROUPS: &[ConfigKey] = &[
     boolean("group.consumer.assignor.offload.enable", "true").cluster_wide().listed(false),
     list("group.consumer.assignors", "uniform,range").described(
         "The server-side assignors that consumer groups (KIP-848) can use: `uniform`, `range` or both. \
-             The first is the default.",
+         The first is the default.",
     ),
     int("group.consumer.heartbeat.interval.ms", "5000").at_least(1).implemented(),
     int("group.consumer.max.assignment.interval.ms", "15000").at_least(0),
@@ -530,7 +544,7 @@ static GROUPS: &[ConfigKey] = &[
     int("group.coordinator.cached.buffer.max.bytes", "1048588").at_least(1).cluster_wide(),
     list("group.coordinator.rebalance.protocols", "classic,consumer,streams").described(
         "The group protocols that the broker serves. Omit `consumer` or `streams` to disable that \
-             protocol; classic groups are always served.",
+         protocol; classic groups are always served.",
     ),
     int("group.coordinator.threads", "4").at_least(1),
     int("group.initial.rebalance.delay.ms", "3000")
@@ -580,16 +594,16 @@ static GROUPS: &[ConfigKey] = &[
         .described("How often the group coordinator checks for expired offsets."),
     int("offsets.retention.minutes", "10080").at_least(1).policy(Largest).described(
         "How long committed offsets are kept after their group becomes empty or stops subscribing to \
-             the topic.",
+         the topic.",
     ),
     int("offsets.topic.compression.codec", "0"),
     int("offsets.topic.num.partitions", "50").at_least(1).policy(MostCommon).described(
         "The number of partitions that `__consumer_offsets` is created with. That topic stores groups \
-             and their offsets.",
+         and their offsets.",
     ),
     short("offsets.topic.replication.factor", "3").at_least(1).policy(MostCommon).described(
         "The replication factor of `__consumer_offsets`. In a smaller cluster, the topic grows to it as \
-             nodes join.",
+         nodes join.",
     ),
     int("offsets.topic.segment.bytes", "104857600")
         .at_least(1)
@@ -623,7 +637,7 @@ static SHARE: &[ConfigKey] = &[
     int("group.share.heartbeat.interval.ms", "5000").at_least(1).implemented(),
     int("group.share.initialize.retry.interval.ms", "30000").at_least(1).described(
         "How long the group coordinator waits before it retries initializing the state of a share \
-             group's partition.",
+         group's partition.",
     ),
     int("group.share.max.assignment.interval.ms", "15000").at_least(0),
     int("group.share.max.delivery.count.limit", "10").between(5, 25).implemented(),
@@ -656,7 +670,7 @@ static SHARE: &[ConfigKey] = &[
     int("share.coordinator.load.buffer.size", "5242880").at_least(1),
     int("share.coordinator.snapshot.update.records.per.snapshot", "500").between(0, 500).described(
         "The number of updates of a share partition's state after which the coordinator writes the \
-             complete state again.",
+         complete state again.",
     ),
     int("share.coordinator.state.topic.compression.codec", "0"),
     short("share.coordinator.state.topic.min.isr", "2")
@@ -664,12 +678,12 @@ static SHARE: &[ConfigKey] = &[
         .described("The `min.insync.replicas` of a new `__share_group_state`, if it exceeds a majority."),
     int("share.coordinator.state.topic.num.partitions", "50").at_least(1).policy(MostCommon).described(
         "The number of partitions that `__share_group_state` is created with. That topic stores the \
-             delivery state of share groups.",
+         delivery state of share groups.",
     ),
     int("share.coordinator.state.topic.prune.interval.ms", "300000").at_least(1),
     short("share.coordinator.state.topic.replication.factor", "3").at_least(1).policy(MostCommon).described(
         "The replication factor of `__share_group_state`. In a smaller cluster, the topic grows to it \
-             as nodes join.",
+         as nodes join.",
     ),
     int("share.coordinator.state.topic.segment.bytes", "104857600")
         .at_least(1)
@@ -682,11 +696,11 @@ static SHARE: &[ConfigKey] = &[
 static TRANSACTIONS: &[ConfigKey] = &[
     int("producer.id.expiration.check.interval.ms", "600000").at_least(1).described(
         "How often the broker checks for idle producers, if that is shorter than \
-             `log.cleaner.backoff.ms`.",
+         `log.cleaner.backoff.ms`.",
     ),
     int("producer.id.expiration.ms", "86400000").at_least(1).cluster_wide().policy(Largest).described(
         "How long a partition remembers an idle producer. A later retry is stored again, so keep it \
-             above the clients' `delivery.timeout.ms`.",
+         above the clients' `delivery.timeout.ms`.",
     ),
     int("transaction.abort.timed.out.transaction.cleanup.interval.ms", "10000").at_least(1),
     int("transaction.max.timeout.ms", "900000")
@@ -694,8 +708,8 @@ static TRANSACTIONS: &[ConfigKey] = &[
         .described("The longest transaction timeout that a producer can request."),
     boolean("transaction.partition.verification.enable", "true").cluster_wide().described(
         "Whether a broker verifies with the transaction coordinator that a partition belongs to the \
-             transaction before it appends (KIP-890). Producers that use transaction version 2 are always \
-             verified.",
+         transaction before it appends (KIP-890). Producers that use transaction version 2 are always \
+         verified.",
     ),
     int("transaction.remove.expired.transaction.cleanup.interval.ms", "3600000").at_least(1),
     int("transaction.state.log.load.buffer.size", "5242880").at_least(1),
@@ -704,11 +718,11 @@ static TRANSACTIONS: &[ConfigKey] = &[
         .described("The `min.insync.replicas` of a new `__transaction_state`, if it exceeds a majority."),
     int("transaction.state.log.num.partitions", "50").at_least(1).policy(MostCommon).described(
         "The number of partitions that `__transaction_state` is created with. That topic stores the \
-             state of transactions.",
+         state of transactions.",
     ),
     short("transaction.state.log.replication.factor", "3").at_least(1).policy(MostCommon).described(
         "The replication factor of `__transaction_state`. In a smaller cluster, the topic grows to it \
-             as nodes join.",
+         as nodes join.",
     ),
     int("transaction.state.log.segment.bytes", "104857600")
         .at_least(1)
@@ -728,14 +742,14 @@ static QUOTAS: &[ConfigKey] = &[
     without_default("client.quota.callback.class", ConfigKind::Class),
     int("controller.quota.window.num", "11").at_least(1).described(
         "The number of time windows over which `controller_mutation_rate` is measured. Together with \
-             the window size, it determines the largest burst.",
+         the window size, it determines the largest burst.",
     ),
     int("controller.quota.window.size.seconds", "1")
         .at_least(1)
         .described("The length of one window of `controller.quota.window.num`."),
     int("quota.window.num", "11").at_least(1).described(
         "The number of time windows over which byte-rate quotas are measured. Together with the window \
-             size, it determines the largest burst.",
+         size, it determines the largest burst.",
     ),
     int("quota.window.size.seconds", "1")
         .at_least(1)
@@ -795,7 +809,7 @@ static SSL: &[ConfigKey] = &[
     list("ssl.cipher.suites", ""),
     string("ssl.client.auth", "none").one_of(allowed_values::CLIENT_AUTH).described(
         "Whether TLS clients must present a certificate (`required`), may present one (`requested`) or \
-             are not asked for one (`none`). A SASL_SSL listener reads it only with its own prefix.",
+         are not asked for one (`none`). A SASL_SSL listener reads it only with its own prefix.",
     ),
     list("ssl.enabled.protocols", "TLSv1.2,TLSv1.3")
         .described("The TLS versions that a listener accepts. chronik supports TLSv1.2 and TLSv1.3."),
@@ -803,7 +817,7 @@ static SSL: &[ConfigKey] = &[
     without_default("ssl.engine.factory.class", ConfigKind::Class),
     without_default("ssl.key.password", ConfigKind::Password).described(
         "The password of an encrypted private key. In a PKCS #12 store it defaults to \
-             `ssl.keystore.password`.",
+         `ssl.keystore.password`.",
     ),
     string("ssl.keymanager.algorithm", "SunX509"),
     without_default("ssl.keystore.certificate.chain", ConfigKind::Password).described(
@@ -813,7 +827,7 @@ static SSL: &[ConfigKey] = &[
         .described("The listener's private key as PEM text, as an alternative to `ssl.keystore.location`."),
     without_default("ssl.keystore.location", ConfigKind::String).described(
         "A PEM or PKCS #12 file with the listener's private key and certificate chain. The file is \
-             reloaded when it changes.",
+         reloaded when it changes.",
     ),
     without_default("ssl.keystore.password", ConfigKind::Password)
         .described("The password of a PKCS #12 key store."),
@@ -827,11 +841,11 @@ static SSL: &[ConfigKey] = &[
     string("ssl.trustmanager.algorithm", "PKIX"),
     without_default("ssl.truststore.certificates", ConfigKind::Password).described(
         "The certificate authorities of client certificates as PEM text, as an alternative to \
-             `ssl.truststore.location`.",
+         `ssl.truststore.location`.",
     ),
     without_default("ssl.truststore.location", ConfigKind::String).described(
         "A PEM or PKCS #12 file with the certificate authorities that sign client certificates, or with \
-             self-signed client certificates.",
+         self-signed client certificates.",
     ),
     without_default("ssl.truststore.password", ConfigKind::Password)
         .described("The password of a PKCS #12 trust store."),
@@ -843,11 +857,11 @@ static SASL: &[ConfigKey] = &[
     without_default("sasl.client.callback.handler.class", ConfigKind::Class),
     list("sasl.enabled.mechanisms", "GSSAPI").described(
         "The SASL mechanisms that a listener offers. chronik supports PLAIN, SCRAM-SHA-256, \
-             SCRAM-SHA-512 and OAUTHBEARER.",
+         SCRAM-SHA-512 and OAUTHBEARER.",
     ),
     without_default("sasl.jaas.config", ConfigKind::Password).described(
         "The users and passwords of the PLAIN mechanism, as `user_NAME` options of a JAAS entry. It \
-             needs the prefix `listener.name.NAME.plain.`.",
+         needs the prefix `listener.name.NAME.plain.`.",
     ),
     string("sasl.kerberos.kinit.cmd", "/usr/bin/kinit"),
     long("sasl.kerberos.min.time.before.relogin", "60000"),
@@ -886,7 +900,7 @@ static SASL: &[ConfigKey] = &[
         .described("The clock difference that is tolerated when a token's validity period is checked."),
     without_default("sasl.oauthbearer.expected.audience", ConfigKind::List).described(
         "The audiences of which a token's `aud` claim must contain at least one. If unset, tokens with \
-             an `aud` claim are rejected.",
+         an `aud` claim are rejected.",
     ),
     without_default("sasl.oauthbearer.expected.issuer", ConfigKind::String)
         .described("The value that a token's `iss` claim must have."),
@@ -895,7 +909,7 @@ static SASL: &[ConfigKey] = &[
         .described("How often the JSON Web Key Set is downloaded."),
     long("sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms", "10000").described(
         "The time before the key set is downloaded again after a failure, or after a token with an \
-             unknown key.",
+         unknown key.",
     ),
     long("sasl.oauthbearer.jwks.endpoint.retry.backoff.ms", "100"),
     without_default("sasl.oauthbearer.jwks.endpoint.url", ConfigKind::String).described(
@@ -924,7 +938,7 @@ static SECURITY: &[ConfigKey] = &[
     ),
     string("authorizer.class.name", "").policy(Own).described(
         "`org.apache.kafka.metadata.authorizer.StandardAuthorizer`, or one of its predecessors in \
-             Apache Kafka, enables the built-in ACL authorizer. Any other class is an error.",
+         Apache Kafka, enables the built-in ACL authorizer. Any other class is an error.",
     ),
     long("delegation.token.expiry.check.interval.ms", "3600000").at_least(1).described(
         "The minimum time for which an expired delegation token is remembered before it is removed.",
@@ -937,7 +951,7 @@ static SECURITY: &[ConfigKey] = &[
         .described("The age beyond which a delegation token cannot be renewed."),
     without_default("delegation.token.secret.key", ConfigKind::Password).described(
         "Enables delegation tokens and signs them. It must be the same on all nodes, and changing it \
-             invalidates all tokens.",
+         invalidates all tokens.",
     ),
     without_default("password.encoder.cipher.algorithm", ConfigKind::String),
     without_default("password.encoder.iterations", ConfigKind::Int),

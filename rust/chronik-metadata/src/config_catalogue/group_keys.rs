@@ -15,7 +15,7 @@ pub(super) static GROUP_KEYS: &[ConfigKey] = &[
         .described("How often the members of a consumer group (KIP-848) are told to send heartbeats."),
     int("consumer.session.timeout.ms", "45000").at_least(1).described(
         "How long a member of a consumer group (KIP-848) may go without a heartbeat before it is \
-             removed.",
+         removed.",
     ),
     boolean("errors.deadletterqueue.copy.record.enable", "false")
         .needs_level(Level::V7)
@@ -26,13 +26,13 @@ pub(super) static GROUP_KEYS: &[ConfigKey] = &[
         ),
     string("errors.deadletterqueue.topic.name", "").needs_level(Level::V7).listed(true).described(
         "The topic to which a share group writes the records that are rejected or reach the delivery \
-             limit (KIP-1191). If it is empty, the group has no dead-letter queue.",
+         limit (KIP-1191). If it is empty, the group has no dead-letter queue.",
     ),
     int("share.assignment.interval.ms", "1000").at_least(0),
     boolean("share.assignor.offload.enable", "true").needs_level(Level::V7),
     string("share.auto.offset.reset", "latest").offset_reset().described(
         "Where a share group starts in a partition that it has not read before: at the first record, at \
-             the end, or at the first record that is no older than an ISO 8601 duration.",
+         the end, or at the first record that is no older than an ISO 8601 duration.",
     ),
     int("share.delivery.count.limit", "5")
         .at_least(2)
@@ -48,7 +48,7 @@ pub(super) static GROUP_KEYS: &[ConfigKey] = &[
         .described("How many records of one partition a share group can have in flight."),
     int("share.record.lock.duration.ms", "30000").at_least(1_000).described(
         "How long a member of a share group can hold a record without acknowledging it. After that, the \
-             record is delivered again.",
+         record is delivered again.",
     ),
     boolean("share.renew.acknowledge.enable", "true").described(
         "Whether the members of a share group may extend a record's lock with a renew acknowledgement.",
@@ -58,7 +58,7 @@ pub(super) static GROUP_KEYS: &[ConfigKey] = &[
         .described("How long a member of a share group may go without a heartbeat before it is removed."),
     long("streams.acceptable.recovery.lag", "10000").at_least(0).needs_level(Level::V7).described(
         "The changelog lag, in offsets, up to which the members of a streams group are told to treat a \
-             task as caught up.",
+         task as caught up.",
     ),
     int("streams.assignment.interval.ms", "1000")
         .at_least(0)
@@ -81,7 +81,7 @@ pub(super) static GROUP_KEYS: &[ConfigKey] = &[
         .described("How long a member of a streams group may go without a heartbeat before it is removed."),
     int("streams.task.offset.interval.ms", "60000").at_least(1).needs_level(Level::V7).described(
         "How often the members of a streams group are told to report the changelog offsets of their \
-             tasks.",
+         tasks.",
     ),
 ];
 

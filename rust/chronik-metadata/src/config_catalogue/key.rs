@@ -98,6 +98,20 @@ pub enum ValueRule {
     OnlyFalse(&'static str),
 }
 
+/// The names under which `chronik-server` takes a setting directly.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ServerNames {
+    /// The flag, including its leading dashes.
+    pub flag: Option<&'static str>,
+    pub variable: Option<&'static str>,
+    /// The key in the TOML file. A key inside a table is written as `table.key`.
+    pub key: Option<&'static str>,
+}
+
+impl ServerNames {
+    pub const NONE: ServerNames = ServerNames { flag: None, variable: None, key: None };
+}
+
 /// The definition of one configuration key.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct ConfigKey {
@@ -114,6 +128,8 @@ pub struct ConfigKey {
     pub effect: ConfigEffect,
     /// The description in the manual, in Markdown.
     pub description: Option<&'static str>,
+    /// Further names of a broker key. A test cluster reads the variable too.
+    pub server_names: ServerNames,
     /// The first version of the rules under which the key can be changed at run time. It is not used for
     /// read-only keys.
     pub(crate) dynamic_since: ConfigRules,
@@ -137,6 +153,7 @@ impl ConfigKey {
             sensitive,
             effect: ConfigEffect::None,
             description: None,
+            server_names: ServerNames::NONE,
             dynamic_since: ConfigRules::First,
             is_known_to_controller: true,
             level: Level::V1,
@@ -252,6 +269,11 @@ impl ConfigKey {
 
     pub(super) const fn policy(mut self, rule: ConflictRule) -> Self {
         self.owner = ConfigOwner::Cluster(rule);
+        self
+    }
+
+    pub(super) const fn also_named(mut self, names: ServerNames) -> Self {
+        self.server_names = names;
         self
     }
 

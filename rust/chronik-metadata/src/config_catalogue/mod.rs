@@ -29,7 +29,9 @@ pub use check::{
 };
 pub(crate) use check::{check_broker_key_level, check_group_key_level, check_topic_key_level};
 pub(crate) use group_keys::{SESSION_AND_HEARTBEAT_KEYS, bounds as group_bounds};
-pub use key::{ConfigEffect, ConfigKey, ConfigKind, ConfigOwner, ConfigScope, ConflictRule, ValueRule};
+pub use key::{
+    ConfigEffect, ConfigKey, ConfigKind, ConfigOwner, ConfigScope, ConflictRule, ServerNames, ValueRule,
+};
 pub use listener_prefix::SettingName;
 pub use nearest::{did_you_mean, nearest_among};
 pub use offset_reset::AutoOffsetReset;

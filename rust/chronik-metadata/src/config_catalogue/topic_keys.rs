@@ -11,27 +11,27 @@ use super::key::{ConfigKey, ConfigKind, boolean, double, int, list, long, string
 pub(super) static TOPIC_KEYS: &[ConfigKey] = &[
     string("chronik.read.consistency", "linearizable").one_of(allowed_values::READ_CONSISTENCY).described(
         "Whether a read confirms the end of the log with the leader: always (`linearizable`), only when \
-             it reaches the replica's own end (`tail`), or never (`local`). The \
-             [guarantees](../concepts/guarantees.md) require `linearizable`.",
+         it reaches the replica's own end (`tail`), or never (`local`). The \
+         [guarantees](../concepts/guarantees.md) require `linearizable`.",
     ),
     boolean("chronik.schema.validation.content", "false").needs_level(Level::V3).described(
         "Whether [schema validation](../operating/schema-registry.md#schema-validation) also decodes \
-             each key or value that it checks, and rejects data that does not match its schema.",
+         each key or value that it checks, and rejects data that does not match its schema.",
     ),
     list("cleanup.policy", "delete").list_of(allowed_values::CLEANUP_POLICY).described(
         "`delete` removes old segments according to the retention settings, and `compact` keeps the \
-             latest record of each key. The two can be combined.",
+         latest record of each key. The two can be combined.",
     ),
     int("compression.gzip.level", "-1").minus_one_or_at_least(1),
     int("compression.lz4.level", "9").between(1, 17),
     string("compression.type", "producer").one_of(allowed_values::COMPRESSION).described(
         "The codec of stored batches. `producer` stores each batch as it was sent; any other value \
-             recompresses batches that use a different codec.",
+         recompresses batches that use a different codec.",
     ),
     int("compression.zstd.level", "3").between(-131_072, 22),
     boolean("confluent.key.schema.validation", "false").needs_level(Level::V3).described(
         "Whether the broker rejects a record whose key does not name a schema that is registered under \
-             its subject. See [schema validation](../operating/schema-registry.md#schema-validation).",
+         its subject. See [schema validation](../operating/schema-registry.md#schema-validation).",
     ),
     string("confluent.key.subject.name.strategy", "io.confluent.kafka.serializers.subject.TopicNameStrategy")
         .one_of(allowed_values::SUBJECT_NAME_STRATEGY)
@@ -42,7 +42,7 @@ pub(super) static TOPIC_KEYS: &[ConfigKey] = &[
         ),
     boolean("confluent.value.schema.validation", "false").needs_level(Level::V3).described(
         "Whether the broker rejects a record whose value does not name a schema that is registered \
-             under its subject. See [schema validation](../operating/schema-registry.md#schema-validation).",
+         under its subject. See [schema validation](../operating/schema-registry.md#schema-validation).",
     ),
     string(
         "confluent.value.subject.name.strategy",
@@ -52,7 +52,7 @@ pub(super) static TOPIC_KEYS: &[ConfigKey] = &[
     .needs_level(Level::V3)
     .described(
         "How [schema validation](../operating/schema-registry.md#schema-validation) derives the subject \
-             of a value.",
+         of a value.",
     ),
     long("delete.retention.ms", "86400000")
         .at_least(0)
@@ -64,22 +64,22 @@ pub(super) static TOPIC_KEYS: &[ConfigKey] = &[
     long("flush.ms", "9223372036854775807").at_least(0),
     list("follower.replication.throttled.replicas", "").described(
         "The replicas that `follower.replication.throttled.rate` applies to: `*`, or a list of \
-             `PARTITION:NODE`.",
+         `PARTITION:NODE`.",
     ),
     int("index.interval.bytes", "4096").at_least(0).described(
         "The number of bytes of log between two entries of a segment's index. A smaller value makes \
-             lookups faster and the index larger.",
+         lookups faster and the index larger.",
     ),
     without_default("internal.segment.bytes", ConfigKind::Int).at_least(64).implemented(),
     list("leader.replication.throttled.replicas", "").described(
         "The replicas that `leader.replication.throttled.rate` applies to: `*`, or a list of \
-             `PARTITION:NODE`.",
+         `PARTITION:NODE`.",
     ),
     long("local.retention.bytes", "-2").at_least(-2),
     long("local.retention.ms", "-2").at_least(-2),
     long("max.compaction.lag.ms", "9223372036854775807").at_least(1).described(
         "The age at which a record becomes due for compaction regardless of \
-             `min.cleanable.dirty.ratio`. Segments of a compacted topic are rolled at least this often.",
+         `min.cleanable.dirty.ratio`. Segments of a compacted topic are rolled at least this often.",
     ),
     int("max.decompressed.message.bytes", "2147483639")
         .between(1, 2_147_483_639)
@@ -92,16 +92,16 @@ pub(super) static TOPIC_KEYS: &[ConfigKey] = &[
     string("message.format.version", "3.0-IV1").needs_level(Level::V6),
     long("message.timestamp.after.max.ms", "3600000").at_least(0).described(
         "How far a record's timestamp may be ahead of the broker's clock. It applies only with \
-             `CreateTime`.",
+         `CreateTime`.",
     ),
     long("message.timestamp.before.max.ms", "9223372036854775807").at_least(0).described(
         "How far a record's timestamp may be behind the broker's clock. It applies only with \
-             `CreateTime`.",
+         `CreateTime`.",
     ),
     long("message.timestamp.difference.max.ms", "9223372036854775807").at_least(0).needs_level(Level::V6),
     string("message.timestamp.type", "CreateTime").one_of(allowed_values::TIMESTAMP_TYPE).described(
         "Whether records keep the producer's timestamp (`CreateTime`) or get the time of the append \
-             (`LogAppendTime`).",
+         (`LogAppendTime`).",
     ),
     double("min.cleanable.dirty.ratio", "0.5")
         .fraction()
@@ -111,8 +111,8 @@ pub(super) static TOPIC_KEYS: &[ConfigKey] = &[
         .described("The minimum age of a record before compaction may remove it."),
     int("min.insync.replicas", "1").at_least(1).described(
         "The number of in-sync replicas that a write with `acks=all` requires. A majority of the \
-             replicas is always required, even if this value is lower. It is capped at the replication \
-             factor.",
+         replicas is always required, even if this value is lower. It is capped at the replication \
+         factor.",
     ),
     boolean("preallocate", "false"),
     long("remote.copy.lag.bytes", "-1").at_least(-1),
@@ -133,7 +133,7 @@ pub(super) static TOPIC_KEYS: &[ConfigKey] = &[
     long("segment.jitter.ms", "0").at_least(0),
     long("segment.ms", "604800000").at_least(1).described(
         "The age at which the active segment is closed even if it is not full. Only closed segments are \
-             compacted.",
+         compacted.",
     ),
     boolean("unclean.leader.election.enable", "false").only_false(allowed_values::NO_UNCLEAN_ELECTIONS),
 ];

@@ -263,8 +263,6 @@ pub(crate) fn prepare_node(
         requests_admission: false,
         rack: Some(rack.clone()),
         config: BTreeMap::new(),
-        fetch_from_followers: options.fetch_from_followers,
-        gate_cap_ms: options.gate_cap_ms,
         gate: options.gate_mode(),
         profile: options.profile,
         sync,

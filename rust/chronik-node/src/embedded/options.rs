@@ -92,10 +92,6 @@ pub struct ClusterOptions {
     pub seed: Option<u64>,
     /// The Raft timers and the peer timeout.
     pub profile: Profile,
-    /// Whether followers serve fetches.
-    pub fetch_from_followers: bool,
-    /// The longest wait at the read gate, in milliseconds.
-    pub gate_cap_ms: u64,
     /// Whether reads wait at the read gate. A test sets it to `false` to show that reads can be stale without
     /// the gate.
     pub read_gate: bool,
@@ -131,8 +127,6 @@ impl Default for ClusterOptions {
             name: None,
             seed: None,
             profile: Profile::TEST,
-            fetch_from_followers: true,
-            gate_cap_ms: 5_000,
             read_gate: true,
             timeline: true,
             http: None,

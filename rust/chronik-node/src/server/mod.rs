@@ -155,8 +155,6 @@ impl NodeServer {
             min_level: Level::OLDEST,
             rack: options.rack.clone(),
             config: BTreeMap::new(),
-            fetch_from_followers: options.fetch_from_followers,
-            gate_cap_ms: options.gate_cap_ms,
             gate: GateMode::On,
             profile,
             sync_delay: watch::Sender::default(),

@@ -84,10 +84,6 @@ pub struct NodeOptions {
     pub defaulted_keys: Vec<String>,
     /// The Raft and heartbeat timers.
     pub profile: Profile,
-    /// Whether this node serves fetches as a follower.
-    pub fetch_from_followers: bool,
-    /// The maximum time that a request waits at the read gate, in milliseconds.
-    pub gate_cap_ms: u64,
     /// The cluster name. Nodes with different names reject each other's connections.
     pub cluster_name: String,
 }
@@ -117,8 +113,6 @@ impl NodeOptions {
             config: BTreeMap::new(),
             defaulted_keys: Vec::new(),
             profile: Profile::SERVER,
-            fetch_from_followers: true,
-            gate_cap_ms: 5_000,
             cluster_name: "chronik".to_owned(),
         }
     }

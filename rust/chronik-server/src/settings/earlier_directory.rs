@@ -10,7 +10,7 @@ use chronik_node::DirectoryContents;
 use super::inputs::ConfigInputs;
 use super::kafka_config::KafkaConfig;
 use super::{membership, storage};
-use crate::env;
+use crate::catalogue::KAFKA_VARIABLES;
 use crate::findings::Findings;
 use crate::kafka::translation::kafka_variables;
 use crate::layers::{Layers, Sourced};
@@ -42,7 +42,7 @@ impl EarlierNode {
 
     /// Rejects Kafka's variables, about which the operator has made no choice.
     pub(super) fn reject_variables(&self, layers: &Layers<'_>, findings: &mut Findings) {
-        let (directory, choice) = (self.data_dir.display(), env::KAFKA_VARIABLES.name);
+        let (directory, choice) = (self.data_dir.display(), KAFKA_VARIABLES.variable());
         for (variable, _) in kafka_variables(layers.environment) {
             let text = format!(
                 "the release that created {directory} ignored this variable; remove it, or set {choice} to apply \

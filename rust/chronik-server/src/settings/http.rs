@@ -4,21 +4,10 @@
 use chronik_node::address::HostPort;
 
 use super::listeners::Listeners;
-use super::peer::{LOOPBACK, Peer};
-use crate::env;
+use super::peer::Peer;
+use crate::catalogue::{HTTP, HTTP_HOSTS, METRICS_PORT, SCHEMA_REGISTRY};
 use crate::findings::Findings;
-use crate::layers::{Layers, Setting, Sourced, parse_port};
-
-const HTTP: Setting = Setting { flag: Some("--http"), variable: Some(env::HTTP), key: Some("http") };
-const SCHEMA_REGISTRY: Setting = Setting {
-    flag: Some("--schema-registry"),
-    variable: Some(env::SCHEMA_REGISTRY),
-    key: Some("schema_registry"),
-};
-const HOSTS: Setting =
-    Setting { flag: Some("--http-hosts"), variable: Some(env::HTTP_HOSTS), key: Some("http_hosts") };
-const METRICS_PORT: Setting =
-    Setting { flag: Some("--metrics-port"), variable: Some(env::METRICS_PORT), key: Some("metrics_port") };
+use crate::layers::{Layers, Sourced};
 
 /// The HTTP listeners.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -48,20 +37,15 @@ pub(super) fn resolve(
     // later.
     let peer_addresses = peers.iter().flat_map(|peer| peer.kafka.iter().chain([&peer.raft]));
     used_addresses.extend(peer_addresses.filter(|address| address.is_loopback()).cloned());
-    let address = layers
-        .parse_value(HTTP, findings, |text| check_unused(parse_port_or_address(text)?, &used_addresses));
+    let address = layers.get_checked(&HTTP, findings, |address| check_unused(address, &used_addresses));
     used_addresses.extend(address.as_ref().map(|address| address.value.clone()));
-    let schema_registry = layers.parse_value(SCHEMA_REGISTRY, findings, |text| {
-        check_unused(parse_port_or_address(text)?, &used_addresses)
-    });
+    let schema_registry =
+        layers.get_checked(&SCHEMA_REGISTRY, findings, |address| check_unused(address, &used_addresses));
     used_addresses.extend(schema_registry.as_ref().map(|address| address.value.clone()));
-    let metrics_port = layers.parse_value(METRICS_PORT, findings, |text| {
-        check_unused(on_kafka_host(parse_port(text)?), &used_addresses).map(|address| address.port)
+    let metrics_port = layers.get_checked(&METRICS_PORT, findings, |port| {
+        check_unused(on_kafka_host(port), &used_addresses).map(|address| address.port)
     });
-    let hosts = layers.lookup_text(HOSTS).map(|Sourced { value, source }| {
-        let names = value.split(',').map(str::trim).filter(|name| !name.is_empty());
-        Sourced { value: names.map(str::to_owned).collect(), source }
-    });
+    let hosts = layers.get(&HTTP_HOSTS, findings);
     HttpSettings { address, schema_registry, metrics_port, hosts }
 }
 
@@ -70,11 +54,4 @@ fn check_unused(address: HostPort, used: &[HostPort]) -> Result<HostPort, String
         Some(other) => Err(format!("{other} is the address of another listener; choose another port")),
         None => Ok(address),
     }
-}
-
-fn parse_port_or_address(text: &str) -> Result<HostPort, String> {
-    if text.contains(':') {
-        return HostPort::parse(text).map_err(|error| error.to_string());
-    }
-    Ok(HostPort { host: LOOPBACK.to_owned(), port: parse_port(text)? })
 }

@@ -9,14 +9,16 @@
 use std::collections::BTreeMap;
 use std::fmt::Display;
 
-use chronik_node::config_catalogue::server_keys;
+use chronik_node::config_catalogue::{ConfigKind, server_keys};
 use chronik_node::{ListenerEntry, parse_listener_list};
 
 use super::inputs::ConfigInputs;
 use super::kafka_sources;
+use crate::catalogue::{RAFT_SECRET, Setting, named_broker_keys};
 use crate::findings::Findings;
 use crate::kafka::translation::{self, BrokerSettings, is_safe_to_ignore, is_zookeeper_setting};
-use crate::layers::{Layers, Setting, Source, Sourced, VALUE_SEPARATOR};
+use crate::layers::{Layers, Source, Sourced, VALUE_SEPARATOR};
+use crate::values::{check_kafka_key, parse_bool};
 use crate::{env, misplaced};
 
 /// The broker settings that the user specified, each validated against the catalogue.
@@ -31,8 +33,8 @@ fn read_own(layers: &Layers<'_>, findings: &mut Findings) -> BrokerSettings {
     }
     // Unlike other variables, an empty secret counts as set. It must cause an error instead of starting a
     // cluster without a secret.
-    if let Some(secret) = layers.environment.get(env::RAFT_SECRET.name) {
-        let (value, source) = (env::unquote(secret).to_owned(), Source::Environment(env::RAFT_SECRET.name));
+    if let Some(secret) = layers.environment.get(RAFT_SECRET.variable()) {
+        let (value, source) = (env::unquote(secret).to_owned(), Source::Environment(RAFT_SECRET.variable()));
         config.insert("chronik.raft.secret".to_owned(), Sourced { value, source });
     }
     for assignment in layers.flags.get("--set").iter().flat_map(|text| text.split(VALUE_SEPARATOR)) {
@@ -67,12 +69,36 @@ impl KafkaConfig {
     pub(super) fn resolve_with_alias<T: PartialEq + Display>(
         &mut self,
         layers: &Layers<'_>,
-        native: Setting,
+        setting: &Setting<T>,
         kafka_name: &str,
         findings: &mut Findings,
-        parse: impl Fn(&str) -> Result<T, String>,
     ) -> Option<Sourced<T>> {
-        let native = layers.parse_value(native, findings, &parse);
+        self.reconcile(layers.get(setting, findings), kafka_name, setting.parse, findings)
+    }
+
+    /// Sets the broker settings that were given by their own flag, variable or key.
+    pub(super) fn add_named_broker_keys(&mut self, layers: &Layers<'_>, findings: &mut Findings) {
+        for key in named_broker_keys() {
+            let parse = |text: &str| match key.kind {
+                ConfigKind::Boolean => parse_bool(text).map(|value| value.to_string()),
+                _ => check_kafka_key(key.name, text)
+                    .map(|_| text.to_owned())
+                    .map_err(|errors| errors.join("; ")),
+            };
+            let native = layers.parse_value(key.server_names, findings, parse);
+            if let Some(entry) = self.reconcile(native, key.name, parse, findings) {
+                self.set(key.name, entry);
+            }
+        }
+    }
+
+    fn reconcile<T: PartialEq + Display>(
+        &mut self,
+        native: Option<Sourced<T>>,
+        kafka_name: &str,
+        parse: impl Fn(&str) -> Result<T, String>,
+        findings: &mut Findings,
+    ) -> Option<Sourced<T>> {
         match (native, self.parse_value(kafka_name, parse)) {
             (Some(native), Some(kafka)) if native.value != kafka.value && kafka.source.is_kafka() => {
                 let cause = format!("{} sets it to {}", native.source, native.value);

@@ -6,7 +6,7 @@
 use std::path::{Path, PathBuf};
 
 use super::inputs::ConfigInputs;
-use crate::env;
+use crate::catalogue::DEFAULT_DATA_DIR;
 use crate::findings::Findings;
 use crate::layers::Sourced;
 
@@ -29,7 +29,7 @@ impl KafkaVolumes {
     /// Finds none outside the image, where such a mount belongs to a Kafka broker on the same machine.
     pub(super) fn find(inputs: &ConfigInputs<'_>) -> KafkaVolumes {
         let is_set = |name: &str| inputs.environment.get(name).is_some_and(|value| !value.is_empty());
-        if !is_set(env::DEFAULT_DATA_DIR.name) || is_set(UNIT_VARIABLE) {
+        if !is_set(DEFAULT_DATA_DIR.variable()) || is_set(UNIT_VARIABLE) {
             return KafkaVolumes(Vec::new());
         }
         let table = (inputs.read_file)(Path::new(MOUNT_TABLE)).unwrap_or_default();

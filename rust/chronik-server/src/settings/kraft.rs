@@ -11,10 +11,11 @@ use chronik_node::config_catalogue::server_keys::{
 };
 
 use super::kafka_config::KafkaConfig;
-use super::peer::{Peer, parse_node_id};
+use super::peer::Peer;
 use crate::findings::Findings;
 use crate::kafka::listeners::{ADVERTISED_LISTENERS, CONTROLLER_NAMES, LISTENERS, PROTOCOL_MAP, split_list};
 use crate::layers::Sourced;
+use crate::values::parse_node_id;
 
 pub(super) const NODE_ID_KEYS: [&str; 2] = ["node.id", "broker.id"];
 const ZOOKEEPER: &str = "zookeeper.connect";

@@ -6,31 +6,21 @@
 
 use std::net::Ipv6Addr;
 
-use chronik_node::address::{HostPort, is_loopback, listen_host, split_host_port};
+use chronik_node::address::{HostPort, is_loopback, listen_host};
 
 use super::kafka_config::KafkaConfig;
 use super::kraft;
-use super::membership::{Membership, RAFT_ADDR};
-use super::peer::{LOOPBACK, default_raft_address};
-use crate::env;
+use super::membership::Membership;
+use super::peer::default_raft_address;
+use crate::catalogue::{
+    ADVERTISE, ADVERTISED_PORT, BIND, DEFAULT_ADVERTISE, DEFAULT_BIND, KAFKA_PORT, PINNED_PORT, RAFT_ADDR,
+};
 use crate::findings::Findings;
 use crate::kafka::listeners::{ADVERTISED_LISTENERS, KAFKA_PORT_DEFAULT, LISTENERS};
-use crate::layers::{Layers, Setting, Source, Sourced, parse_port};
+use crate::layers::{Layers, Source, Sourced};
+use crate::values::LOOPBACK;
 
 const ALL_INTERFACES: &str = "0.0.0.0";
-
-const BIND: Setting =
-    Setting { flag: Some("--bind"), variable: Some(env::BIND_ADDR), key: Some("bind.kafka") };
-const KAFKA_PORT: Setting =
-    Setting { flag: Some("--kafka-port"), variable: Some(env::KAFKA_PORT), key: Some("kafka_port") };
-const ADVERTISE: Setting =
-    Setting { flag: Some("--advertise"), variable: Some(env::ADVERTISED_ADDR), key: Some("advertise.kafka") };
-const ADVERTISED_PORT: Setting = Setting { flag: None, variable: Some(env::ADVERTISED_PORT), key: None };
-/// The hosts that replace the built-in defaults. The container image sets them, so that every other setting overrides it.
-const DEFAULT_BIND: Setting = Setting { flag: None, variable: None, key: Some("defaults.bind") };
-const DEFAULT_ADVERTISE: Setting = Setting { flag: None, variable: None, key: Some("defaults.advertise") };
-const PINNED_PORT: Setting =
-    Setting { flag: Some("--pinned-port"), variable: Some(env::PINNED_PORT), key: Some("pinned_port") };
 
 /// The address that is advertised to clients.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -58,12 +48,12 @@ pub(super) fn resolve(
     findings: &mut Findings,
 ) -> Option<Listeners> {
     let errors_before = findings.errors.len();
-    let bind = layers.parse_value(BIND, findings, split_host_port);
-    let kafka_port = layers.parse_value(KAFKA_PORT, findings, parse_port);
-    let advertise = layers.parse_value(ADVERTISE, findings, split_host_port);
-    let advertised_port = layers.parse_value(ADVERTISED_PORT, findings, parse_port);
-    let pinned_port = layers.parse_value(PINNED_PORT, findings, parse_port);
-    let raft_addr = layers.parse_value(RAFT_ADDR, findings, HostPort::parse);
+    let bind = layers.get(&BIND, findings);
+    let kafka_port = layers.get(&KAFKA_PORT, findings);
+    let advertise = layers.get(&ADVERTISE, findings);
+    let advertised_port = layers.get(&ADVERTISED_PORT, findings);
+    let pinned_port = layers.get(&PINNED_PORT, findings);
+    let raft_addr = layers.get(&RAFT_ADDR, findings);
     let (kafka_bind, kafka_advertise) = first_listener_from_kafka_config(kafka_config, findings);
     let kafka_advertise =
         follow_overridden_listener(kafka_advertise, kafka_bind.as_ref(), bind.as_ref(), kafka_port.as_ref());
@@ -77,11 +67,11 @@ pub(super) fn resolve(
     }
     let own_kafka = members.own_peer().and_then(|own| own.kafka.as_ref());
     let host_only = |host: Sourced<String>| Sourced { value: (host.value, None), source: host.source };
-    let bind = bind.or_else(|| layers.lookup_text(DEFAULT_BIND).map(host_only));
+    let bind = bind.or_else(|| layers.lookup_text(DEFAULT_BIND.row.names).map(host_only));
     let kafka = resolve_kafka_listener(bind.as_ref(), kafka_port, advertise.as_ref(), own_kafka);
     let needs_address = own_kafka.is_none() && kafka.value.is_unspecified();
-    let advertise =
-        advertise.or_else(|| layers.lookup_text(DEFAULT_ADVERTISE).filter(|_| needs_address).map(host_only));
+    let advertise = advertise
+        .or_else(|| layers.lookup_text(DEFAULT_ADVERTISE.row.names).filter(|_| needs_address).map(host_only));
     let raft_addr = raft_addr.or_else(|| {
         kraft::controller_listener(kafka_config)
             .filter(|_| !members.is_native && members.has_peers_or_join_addresses())

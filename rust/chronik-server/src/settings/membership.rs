@@ -14,29 +14,17 @@ use chronik_node::address::{HostPort, split_at_colons};
 
 use super::kafka_config::KafkaConfig;
 use super::kraft;
-use super::peer::{Peer, default_raft_address, parse_node_id};
-use crate::env;
+use super::peer::{Peer, default_raft_address};
+use crate::catalogue::{
+    AUTO_READMIT, CLUSTER_PEERS, ENABLED, JOIN, NODE_ID, POD_NAME, RAFT_ADDR, RAFT_PEERS,
+};
 use crate::file::PeerTable;
 use crate::findings::Findings;
-use crate::layers::{Layers, Setting, Source, Sourced, parse_bool, parse_port};
+use crate::layers::{Layers, Source, Sourced};
+use crate::values::{PEERS_MAX, parse_node_id, parse_port};
 
-/// The maximum number of peers or join addresses. This is the largest practical number of voters in the
-/// metadata group.
-const PEERS_MAX: usize = 64;
 /// The ID of a single node if none is configured.
 const NODE_ID_DEFAULT: i32 = 1;
-
-const NODE_ID: Setting =
-    Setting { flag: Some("--node-id"), variable: Some(env::NODE_ID), key: Some("node_id") };
-const POD_NAME: Setting = Setting { flag: None, variable: Some(env::POD_NAME), key: None };
-const AUTO_READMIT: Setting =
-    Setting { flag: Some("--auto-readmit"), variable: Some(env::AUTO_READMIT), key: Some("auto_readmit") };
-const ENABLED: Setting = Setting { flag: None, variable: Some(env::CLUSTER_ENABLED), key: Some("enabled") };
-const CLUSTER_PEERS: Setting = Setting { flag: None, variable: Some(env::CLUSTER_PEERS), key: None };
-const RAFT_PEERS: Setting = Setting { flag: None, variable: Some(env::RAFT_PEERS), key: None };
-const JOIN: Setting = Setting { flag: Some("--join"), variable: Some(env::JOIN), key: Some("join") };
-pub(super) const RAFT_ADDR: Setting =
-    Setting { flag: Some("--raft-addr"), variable: Some(env::RAFT_ADDR), key: Some("bind.raft") };
 
 /// The resolved membership.
 pub(super) struct Membership {
@@ -82,23 +70,21 @@ pub(super) fn resolve(
     findings: &mut Findings,
 ) -> Option<Membership> {
     let errors_before = findings.errors.len();
-    let enabled = layers.parse_value(ENABLED, findings, parse_bool);
+    let enabled = layers.get(&ENABLED, findings);
     let node_id = layers
-        .parse_value(NODE_ID, findings, parse_node_id)
-        .or_else(|| layers.parse_value(POD_NAME, findings, parse_pod_ordinal))
+        .get(&NODE_ID, findings)
+        .or_else(|| layers.get(&POD_NAME, findings))
         .or_else(|| kraft::node_id(kafka?));
-    let auto_readmit = layers.parse_value(AUTO_READMIT, findings, parse_auto_readmit);
-    let join = layers
-        .parse_value(JOIN, findings, parse_join_addresses)
-        .unwrap_or(Sourced::default_value(Vec::new()));
-    let peers = match layers.lookup_text(CLUSTER_PEERS) {
+    let auto_readmit = layers.get(&AUTO_READMIT, findings);
+    let join = layers.get(&JOIN, findings).unwrap_or(Sourced::default_value(Vec::new()));
+    let peers = match layers.lookup_text(CLUSTER_PEERS.row.names) {
         // `CHRONIK_CLUSTER_PEERS` enables cluster mode even if the file disables it. Only
         // `CHRONIK_CLUSTER_ENABLED` overrides that.
         Some(list) if !is_disabled_by_environment(&enabled) => peers_from_list(&list, findings),
         _ if enabled.as_ref().is_some_and(|enabled| !enabled.value) => Vec::new(),
         _ => layers.file.peers.iter().filter_map(|peer| peer_from_table(peer, findings)).collect(),
     };
-    let raft_peers = match layers.lookup_text(RAFT_PEERS) {
+    let raft_peers = match layers.lookup_text(RAFT_PEERS.row.names) {
         Some(list) if !is_disabled_by_environment(&enabled) => parse_raft_peers(&list, findings),
         _ => BTreeMap::new(),
     };
@@ -140,22 +126,6 @@ pub(super) fn resolve(
 
 fn is_disabled_by_environment(enabled: &Option<Sourced<bool>>) -> bool {
     enabled.as_ref().is_some_and(|enabled| !enabled.value && matches!(enabled.source, Source::Environment(_)))
-}
-
-fn parse_pod_ordinal(name: &str) -> Result<i32, String> {
-    let ordinal = name.rsplit_once('-').and_then(|(_, ordinal)| parse_node_id(ordinal).ok());
-    ordinal.ok_or_else(|| {
-        format!(
-            "\"{name}\" does not end in an ordinal; expected the name of a StatefulSet's pod, such as \
-             chronik-0"
-        )
-    })
-}
-
-fn parse_auto_readmit(text: &str) -> Result<AutoReadmit, String> {
-    let all = [AutoReadmit::Never, AutoReadmit::Safe, AutoReadmit::Always];
-    let found = all.into_iter().find(|when| when.name().eq_ignore_ascii_case(text));
-    found.ok_or_else(|| format!("\"{text}\" is not a valid value; expected never, safe or always"))
 }
 
 /// Parses a comma-separated list of `host:kafka:raft` or `host:kafka:wal:raft` entries. IDs are assigned in
@@ -277,7 +247,7 @@ fn merge_raft_peers(
             peers.push(Peer { id, kafka: None, raft, source });
         }
         if let Some(own) = node_id.filter(|own| peers.iter().all(|peer| peer.id != own.value)) {
-            let raft = layers.parse_value(RAFT_ADDR, findings, HostPort::parse);
+            let raft = layers.get(&RAFT_ADDR, findings);
             let raft = raft.unwrap_or(Sourced::default_value(default_raft_address()));
             peers.push(Peer { id: own.value, kafka: None, raft: raft.value, source: raft.source });
         }
@@ -331,25 +301,6 @@ fn check_peers(peers: &[Peer], findings: &mut Findings) {
     }
 }
 
-/// Parses a comma-separated list of `host:port` addresses.
-fn parse_join_addresses(text: &str) -> Result<Vec<HostPort>, String> {
-    let parts = text.split(',').map(str::trim).filter(|part| !part.is_empty());
-    let addresses: Vec<HostPort> =
-        parts.map(HostPort::parse).collect::<Result<_, _>>().map_err(|error| error.to_string())?;
-    match addresses.iter().find(|address| address.port == 0 || address.is_unspecified()) {
-        Some(unroutable) => {
-            Err(format!("{unroutable} is not a routable address; specify the Raft listener of a node"))
-        }
-        None if addresses.is_empty() => {
-            Err("no address given; specify the Raft listener of a node".to_owned())
-        }
-        None if addresses.len() > PEERS_MAX => {
-            Err(format!("too many addresses: {}; the limit is {PEERS_MAX}", addresses.len()))
-        }
-        None => Ok(addresses),
-    }
-}
-
 /// Returns this node's ID. If peers are listed, it must be one of theirs, unless the node is joining a
 /// running cluster.
 fn resolve_node_id(
@@ -368,7 +319,7 @@ fn resolve_node_id(
     if join.is_empty() && !peers.is_empty() && peers.iter().all(|peer| peer.id != node_id.value) {
         let ids: Vec<String> = peers.iter().map(|peer| peer.id.to_string()).collect();
         let mut text = format!("node id {} is not among the peers ({})", node_id.value, ids.join(", "));
-        if node_id.source == Source::Environment(env::POD_NAME.name) {
+        if node_id.source == Source::Environment(POD_NAME.variable()) {
             text.push_str("; list every pod as a peer (with the Helm chart, scale by setting replicas)");
         }
         findings.error(node_id.source.to_string(), text);

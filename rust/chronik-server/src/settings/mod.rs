@@ -15,7 +15,7 @@ mod listeners;
 mod membership;
 mod peer;
 pub(crate) mod replication;
-pub(crate) mod storage;
+mod storage;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -24,12 +24,12 @@ use chronik_node::address::HostPort;
 use chronik_node::config_catalogue::{nearest_among, server_keys};
 use chronik_node::{AutoReadmit, DirectoryContents, Durability};
 
-use crate::env;
+use crate::catalogue::{self, CONFIG, KAFKA_VARIABLES, LOG, RACK};
 use crate::file::ConfigFile;
 use crate::findings::{Finding, Findings};
 use crate::kafka::listeners::split_list;
-use crate::layers::{Layers, Setting, Sourced, integer_parser, parse_bool};
-use crate::{logging, misplaced};
+use crate::layers::{Layers, Sourced};
+use crate::{env, misplaced};
 
 use earlier_directory::EarlierNode;
 pub use http::HttpSettings;
@@ -67,10 +67,6 @@ pub struct Settings {
     pub replication_factor: Sourced<usize>,
     /// The minimum ISR size that a produce with `acks=all` requires.
     pub min_insync_replicas: Sourced<usize>,
-    /// Whether followers serve reads.
-    pub fetch_from_followers: Sourced<bool>,
-    /// The maximum wait at the read gate, in milliseconds.
-    pub gate_cap_ms: Sourced<u64>,
     pub data_dir: Sourced<PathBuf>,
     /// Whether a write is synced to disk before it is acknowledged.
     pub durability: Sourced<Durability>,
@@ -85,31 +81,10 @@ pub struct Settings {
     pub log_filter: Sourced<String>,
 }
 
-/// The default for the maximum wait at the read gate, in milliseconds.
-const GATE_CAP_MS_DEFAULT: u64 = 5_000;
-/// The largest configurable wait at the read gate. It exceeds the request timeout of any client.
-const GATE_CAP_MS_MAX: u64 = 600_000;
-/// The maximum length of a rack name.
-const RACK_BYTES_MAX: usize = 249;
-
 /// The prefix of the server's environment variables.
 const VARIABLE_PREFIX: &str = "CHRONIK_";
 
-const FETCH_FROM_FOLLOWERS: Setting =
-    Setting { flag: None, variable: Some(env::FETCH_FROM_FOLLOWERS), key: Some("fetch_from_followers") };
-const GATE_CAP_MS: Setting = Setting {
-    flag: None,
-    variable: Some(env::FETCH_FOLLOWER_MAX_WAIT_MS),
-    key: Some("fetch_follower_max_wait_ms"),
-};
-/// The Kafka-style names of `FETCH_FROM_FOLLOWERS` and `GATE_CAP_MS`, as used in `[config]` and `--set`.
-const KAFKA_FETCH_FROM_FOLLOWERS: &str = "chronik.fetch.from.followers";
-const KAFKA_GATE_CAP_MS: &str = "chronik.fetch.follower.max.wait.ms";
-const KAFKA_VARIABLES: Setting =
-    Setting { flag: None, variable: Some(env::KAFKA_VARIABLES), key: Some("kafka_variables") };
-const RACK: Setting = Setting { flag: Some("--rack"), variable: Some(env::RACK), key: Some("rack") };
 const KAFKA_RACK: &str = "broker.rack";
-const LOG: Setting = Setting { flag: Some("--log"), variable: Some(env::RUST_LOG), key: Some("log") };
 
 impl Settings {
     /// Returns the Kafka settings without their sources, as a node takes them.
@@ -147,7 +122,7 @@ impl Settings {
         inputs: &ConfigInputs<'_>,
         findings: &mut Findings,
     ) -> Option<Settings> {
-        let applies_variables = layers.parse_value(KAFKA_VARIABLES, findings, parse_apply_or_ignore);
+        let applies_variables = layers.get(&KAFKA_VARIABLES, findings);
         let earlier = EarlierNode::find(layers, inputs);
         if let (Some(earlier), None) = (&earlier, &applies_variables) {
             earlier.reject_variables(layers, findings);
@@ -183,23 +158,9 @@ impl Settings {
         } else if let (Some(earlier), Some(members)) = (&earlier, &membership) {
             earlier.check_same_node(&members.node_id, data_dir, inputs, findings);
         }
-        let rack = layers
-            .parse_value(RACK, findings, parse_rack)
-            .or_else(|| kafka_config.parse_value(KAFKA_RACK, parse_rack));
-        let fetch_from_followers = kafka_config.resolve_with_alias(
-            layers,
-            FETCH_FROM_FOLLOWERS,
-            KAFKA_FETCH_FROM_FOLLOWERS,
-            findings,
-            parse_bool,
-        );
-        let gate_cap_ms =
-            kafka_config.resolve_with_alias(layers, GATE_CAP_MS, KAFKA_GATE_CAP_MS, findings, |text| {
-                integer_parser(1, GATE_CAP_MS_MAX)(text)
-            });
-        let log_filter = layers.parse_value(LOG, findings, |text| {
-            logging::parse_filter(text).map(|_| text.to_owned()).map_err(|error| error.to_string())
-        });
+        let rack = layers.get(&RACK, findings).or_else(|| kafka_config.parse_value(KAFKA_RACK, RACK.parse));
+        kafka_config.add_named_broker_keys(layers, findings);
+        let log_filter = layers.get(&LOG, findings).unwrap_or_else(|| Sourced::default_of(&LOG));
         let (membership, listeners, replication) = (membership?, listeners?, replication?);
         let is_own_id = |id: &str| id == "-1" || id == membership.node_id.value.to_string();
         let id_cause =
@@ -244,16 +205,13 @@ impl Settings {
             rack,
             replication_factor: replication.factor,
             min_insync_replicas: replication.min_insync,
-            fetch_from_followers: fetch_from_followers.unwrap_or(Sourced::default_value(true)),
-            gate_cap_ms: gate_cap_ms.unwrap_or(Sourced::default_value(GATE_CAP_MS_DEFAULT)),
             data_dir: storage.data_dir,
             durability: storage.durability,
             segment_bytes: storage.segment_bytes,
             shards: storage.shards,
             memory_limit: storage.memory_limit,
             kafka_config: kafka_config.into_map(),
-            log_filter: log_filter
-                .unwrap_or_else(|| Sourced::default_value(logging::DEFAULT_FILTER.to_owned())),
+            log_filter,
         })
     }
 }
@@ -282,22 +240,13 @@ fn complete_kafka_config(
     }
 }
 
-fn parse_apply_or_ignore(text: &str) -> Result<bool, String> {
-    match text.to_lowercase().as_str() {
-        "apply" => Ok(true),
-        "ignore" => Ok(false),
-        _ => Err(format!("\"{text}\" is not a valid value; expected apply or ignore")),
-    }
-}
-
 /// Returns the path of the configuration file. `--config` takes precedence over `CHRONIK_CLUSTER_CONFIG`.
 pub fn config_path(
     flags: &BTreeMap<&'static str, String>,
     environment: &BTreeMap<String, String>,
 ) -> Option<Sourced<PathBuf>> {
-    let setting = Setting { flag: Some("--config"), variable: Some(env::CLUSTER_CONFIG), key: None };
     let layers = Layers { flags, environment, file: ConfigFile::default() };
-    let path = layers.lookup_text(setting)?;
+    let path = layers.lookup_text(CONFIG.row.names)?;
     Some(Sourced { value: layers.expand_home(&path.value), source: path.source })
 }
 
@@ -313,7 +262,8 @@ fn check_environment(environment: &BTreeMap<String, String>, findings: &mut Find
             );
             continue;
         }
-        if env::find_variable(name).is_some() || env::CLIENT_VARIABLES.contains(&name.as_str()) {
+        if catalogue::variables().any(|known| known == name) || env::CLIENT_VARIABLES.contains(&name.as_str())
+        {
             continue;
         }
         match misplaced::find_security_setting(name, value) {
@@ -340,15 +290,11 @@ fn check_environment(environment: &BTreeMap<String, String>, findings: &mut Find
 /// ignored in the comparison.
 fn suggest_variables(name: &str) -> Vec<&'static str> {
     let without_prefix = |name: &'static str| name.trim_prefix(VARIABLE_PREFIX);
-    let known = || env::ALL.iter().map(|known| without_prefix(known.name));
+    let known = || catalogue::variables().map(without_prefix);
     let name = name.trim_prefix(VARIABLE_PREFIX);
     let suggestions = nearest_among(name, known())
         .map_or_else(|| names_with_all_words(name, known()), |nearest| vec![nearest]);
-    env::ALL
-        .iter()
-        .map(|variable| variable.name)
-        .filter(|full| suggestions.contains(&without_prefix(full)))
-        .collect()
+    catalogue::variables().filter(|full| suggestions.contains(&without_prefix(full))).collect()
 }
 
 /// Returns the names in `known` that contain every underscore-separated word of `name`.
@@ -358,15 +304,6 @@ fn names_with_all_words<'a>(name: &str, known: impl IntoIterator<Item = &'a str>
         name.split('_').all(|word| words.contains(&word))
     };
     known.into_iter().filter(has_all).collect()
-}
-
-fn parse_rack(text: &str) -> Result<String, String> {
-    if text.is_empty() || text.len() > RACK_BYTES_MAX || text.chars().any(char::is_control) {
-        return Err(format!(
-            "\"{text}\" is not a valid rack name; use 1 to {RACK_BYTES_MAX} printable characters"
-        ));
-    }
-    Ok(text.to_owned())
 }
 
 /// Formats the warnings and then the errors, one per line. The warnings are included because a misspelled

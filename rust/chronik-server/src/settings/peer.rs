@@ -3,9 +3,9 @@
 use chronik_node::address::HostPort;
 
 use crate::layers::Source;
+use crate::values::LOOPBACK;
 
 const RAFT_PORT_DEFAULT: u16 = 5001;
-pub(super) const LOOPBACK: &str = "127.0.0.1";
 
 /// One member of the cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -18,13 +18,6 @@ pub struct Peer {
     pub raft: HostPort,
     /// Where this member is configured.
     pub source: Source,
-}
-
-pub(super) fn parse_node_id(text: &str) -> Result<i32, String> {
-    match text.parse::<i32>() {
-        Ok(id) if id >= 0 => Ok(id),
-        _ => Err(format!("\"{text}\" is not a valid node id; expected a number from 0 to {}", i32::MAX)),
-    }
 }
 
 /// Returns the Raft address of a node that has neither a peer entry nor a configured Raft address.

@@ -9,14 +9,9 @@
 //! Both settings can also be given under their Kafka names in `[config]`.
 
 use super::kafka_config::KafkaConfig;
-use crate::env;
+use crate::catalogue::{MIN_INSYNC_REPLICAS, REPLICATION_FACTOR};
 use crate::findings::Findings;
-use crate::layers::{Layers, Setting, Source, Sourced, integer_parser};
-
-const REPLICATION_FACTOR: Setting =
-    Setting { flag: None, variable: Some(env::REPLICATION_FACTOR), key: Some("replication_factor") };
-const MIN_INSYNC_REPLICAS: Setting =
-    Setting { flag: None, variable: Some(env::MIN_INSYNC_REPLICAS), key: Some("min_insync_replicas") };
+use crate::layers::{Layers, Source, Sourced};
 
 /// Kafka's name for the default replication factor.
 pub(crate) const KAFKA_REPLICATION_FACTOR: &str = "default.replication.factor";
@@ -29,9 +24,6 @@ const INTERNAL_FACTORS: [&str; 3] = [
     "transaction.state.log.replication.factor",
     "share.coordinator.state.topic.replication.factor",
 ];
-
-const REPLICATION_FACTOR_DEFAULT: usize = 3;
-const MIN_INSYNC_REPLICAS_DEFAULT: usize = 2;
 
 /// The resolved replication settings.
 pub(super) struct Replication {
@@ -48,22 +40,11 @@ pub(super) fn resolve(
     kafka_config: &mut KafkaConfig,
     findings: &mut Findings,
 ) -> Replication {
-    let parse = |text: &str| integer_parser(1, i16::MAX as u64)(text).map(|number| number as usize);
-    let factor = kafka_config.resolve_with_alias(
-        layers,
-        REPLICATION_FACTOR,
-        KAFKA_REPLICATION_FACTOR,
-        findings,
-        parse,
-    );
-    let min_insync = kafka_config.resolve_with_alias(
-        layers,
-        MIN_INSYNC_REPLICAS,
-        KAFKA_MIN_INSYNC_REPLICAS,
-        findings,
-        parse,
-    );
-    let factor = factor.unwrap_or(Sourced::default_value(REPLICATION_FACTOR_DEFAULT));
+    let factor = kafka_config
+        .resolve_with_alias(layers, &REPLICATION_FACTOR, KAFKA_REPLICATION_FACTOR, findings)
+        .unwrap_or_else(|| Sourced::default_of(&REPLICATION_FACTOR));
+    let min_insync =
+        kafka_config.resolve_with_alias(layers, &MIN_INSYNC_REPLICAS, KAFKA_MIN_INSYNC_REPLICAS, findings);
     let nodes_max = if may_have_grown { usize::MAX } else { nodes };
     if factor.source != Source::Default {
         check_limit(&factor, "replication factor", nodes_max, "nodes", findings);
@@ -81,7 +62,7 @@ pub(super) fn resolve(
         None if factor.value.min(nodes) == 1 => {
             Sourced::derived(1, "default, limited by the number of replicas")
         }
-        None => Sourced::default_value(MIN_INSYNC_REPLICAS_DEFAULT),
+        None => Sourced::default_of(&MIN_INSYNC_REPLICAS),
     };
     if nodes > 2 {
         warn_of_factor_two(&factor, kafka_config, findings);

@@ -109,8 +109,6 @@ fn default_configuration_is_a_single_node_on_loopback() {
     assert_eq!(settings.durability, Sourced { value: Durability::Fsync, source: Source::Default });
     assert_eq!(settings.data_dir.value, PathBuf::from("./data"));
     assert_eq!(settings.segment_bytes.value, 250 << 20);
-    assert_eq!(settings.gate_cap_ms.value, 5_000);
-    assert!(settings.fetch_from_followers.value);
     assert_eq!(settings.shards.value, 1);
     assert_eq!(settings.log_filter.value, "info");
 }
@@ -221,7 +219,7 @@ fn flags_override_variables_which_override_the_file() {
     assert_eq!(settings.node_id, Sourced { value: 3, source: Source::Flag("--node-id") });
     assert_eq!(settings.data_dir.value, PathBuf::from("/env"));
     assert_eq!(settings.rack.unwrap().source, Source::File("node.toml:2".into()));
-    assert!(!settings.fetch_from_followers.value);
+    assert_eq!(settings.kafka_config["chronik.fetch.from.followers"].value, "false");
     assert_eq!(settings.raft.unwrap().value.port, 5003);
 }
 
@@ -425,8 +423,8 @@ fn segment_and_fetch_settings_accept_kafka_names_and_reject_conflicts() {
         chronik.fetch.follower.max.wait.ms=70";
     let settings = resolve_valid(&[("--set", by_kafka)], &[], "");
     assert_eq!(settings.segment_bytes, Sourced { value: 1 << 20, source: Source::Flag("--set") });
-    assert!(!settings.fetch_from_followers.value);
-    assert_eq!(settings.gate_cap_ms.value, 70);
+    assert_eq!(settings.kafka_config["chronik.fetch.from.followers"].value, "false");
+    assert_eq!(settings.kafka_config["chronik.fetch.follower.max.wait.ms"].value, "70");
     assert_eq!(
         resolve_errors(&[("--set", by_kafka)], &[("CHRONIK_FETCH_FROM_FOLLOWERS", "true")], ""),
         ["--set: chronik.fetch.from.followers is false, but CHRONIK_FETCH_FROM_FOLLOWERS sets it to true; \

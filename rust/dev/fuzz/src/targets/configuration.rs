@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use chronik_node::{DirectoryContents, config_catalogue};
 use chronik_server::settings::{ConfigInputs, Settings, format_errors};
 use chronik_server::table::format_settings_table;
-use chronik_server::{check_kafka_key, env};
+use chronik_server::{catalogue, check_kafka_key};
 
 use crate::FuzzOutcome;
 
@@ -89,7 +89,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
                    [[peers]]\nid = 2\nkafka = \"b:9092\"\nraft = \"b:5001\"\n";
     let nested = "[cluster]\nenabled = false\nnode_id = 0x7\nrack = 'r'\nsegment_size = \"1GB\"\n\
                   [config]\nlog.retention.ms = 5\n\"num.partitions\" = \"3\"\n";
-    let variables: String = env::ALL.iter().map(|variable| format!("{}=1\n", variable.name)).collect();
+    let variables: String = catalogue::variables().map(|variable| format!("{variable}=1\n")).collect();
     let peers =
         "CHRONIK_CLUSTER_PEERS=a:9092:5001,b:9093:5002\nCHRONIK_NODE_ID=2\nCHRONIK_RAFT_PEERS=1@a:6001\n";
     let flags: String = FLAGS.iter().map(|flag| format!("{flag}=1\n")).collect();
