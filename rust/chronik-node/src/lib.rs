@@ -57,8 +57,7 @@ pub use self::security_review::{
 };
 pub use self::server::offline;
 pub use self::server::{
-    AdminClient, AutoReadmit, BackupClient, LevelClient, NodeOptions, NodeRelease, NodeServer, RemovalClient,
-    default_shard_count,
+    AdminClient, AutoReadmit, BackupClient, NodeOptions, NodeRelease, NodeServer, default_shard_count,
 };
 pub use self::shard::sync_delay::SyncDelay;
 pub use self::system::data_dir::Durability;

@@ -8,7 +8,7 @@
 use std::error::Error;
 
 use chronik_broker::CLUSTER_LEVEL_FEATURE;
-use chronik_node::{HostPort, LevelClient, NodeOptions, NodeRelease};
+use chronik_node::{AdminClient, HostPort, NodeOptions, NodeRelease};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::level::Level;
 use chronik_wire::messages::update_features::FeatureUpdateKey;
@@ -30,9 +30,9 @@ pub(crate) fn run(settings: &Settings, raise: bool) -> Result<(), Box<dyn Error>
     let report = if addresses.is_empty() {
         run_on_single_node(settings, raise)?
     } else {
-        let client = LevelClient::new(&addresses, &options.cluster_name, &options.config)?;
+        let mut client = AdminClient::new(&addresses, &options)?;
         if raise {
-            client.raise_to_latest()?;
+            client.raise_level()?;
         }
         let nodes = client.fetch_node_releases()?;
         format!("{}\n{}\n", format_node_table(&nodes), format_summary(&nodes))

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use chronik_broker::security::Printable;
 use chronik_node::address::listen_host;
-use chronik_node::{AutoReadmit, HostPort, NodeError, NodeId, NodeOptions, NodeServer, RemovalClient};
+use chronik_node::{AdminClient, AutoReadmit, HostPort, NodeError, NodeId, NodeOptions, NodeServer};
 use chronik_wire::level::LevelSupport;
 use thiserror::Error;
 use tokio::sync::oneshot;
@@ -265,7 +265,9 @@ fn listeners_with_flags(settings: &Settings) -> Vec<(&'static str, HostPort)> {
 /// running.
 pub(crate) fn remove_node(settings: &Settings) -> Result<(), ServeError> {
     let options = node_options(settings);
-    removal_client(&options).and_then(RemovalClient::remove).map_err(ServeError::Remove)?;
+    removal_client(&options)
+        .and_then(|mut client| client.remove_node(options.node))
+        .map_err(ServeError::Remove)?;
     tracing::info!("node {} has been removed from the cluster; its files were not deleted", options.node);
     Ok(())
 }
@@ -273,14 +275,16 @@ pub(crate) fn remove_node(settings: &Settings) -> Result<(), ServeError> {
 /// Cancels the node's removal by contacting any other member of its cluster.
 pub(crate) fn cancel_removal(settings: &Settings) -> Result<(), ServeError> {
     let options = node_options(settings);
-    removal_client(&options).and_then(RemovalClient::cancel).map_err(ServeError::Remove)?;
+    removal_client(&options)
+        .and_then(|mut client| client.cancel_removal(options.node))
+        .map_err(ServeError::Remove)?;
     tracing::info!("the removal of node {} is cancelled; its replicas are moving back", options.node);
     Ok(())
 }
 
-fn removal_client(options: &NodeOptions) -> Result<RemovalClient<'_>, NodeError> {
+fn removal_client(options: &NodeOptions) -> Result<AdminClient, NodeError> {
     let addresses: Vec<HostPort> = options.join.iter().chain(options.peers.values()).cloned().collect();
-    RemovalClient::new(options.node, &addresses, &options.cluster_name, &options.config)
+    AdminClient::new(&addresses, options)
 }
 
 /// Waits until the node is ready, and logs periodically until then. A node on a new disk waits for its vote only

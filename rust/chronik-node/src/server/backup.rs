@@ -8,14 +8,13 @@ use chronik_broker::backup::{BackupRequest, BackupResponse};
 use chronik_wire::types::NodeId;
 use futures_util::future::join_all;
 
-use super::joining::{admin_handshake, build_runtime};
+use super::admin_client::{AdminClient, Members, build_runtime};
 use super::options::NodeOptions;
 use crate::limits;
 use crate::network::address::HostPort;
-use crate::peers::tcp::admin::{self, AdminRequest, AdminResponse};
 use crate::peers::tcp::backup::BackupConnection;
 use crate::peers::tcp::backup_endpoint::BackupEndpoint;
-use crate::peers::tcp::{ANY_NODE, Handshake, PeerSecurity, hash_identifier};
+use crate::peers::tcp::{Handshake, PeerSecurity, hash_identifier};
 
 /// The backup sessions on the nodes of one cluster. Errors are messages for the user.
 pub struct BackupClient {
@@ -70,42 +69,14 @@ impl BackupClient {
         seeds: &[HostPort],
         cluster_id: Option<&str>,
     ) -> Result<BackupClient, String> {
-        let (security, runtime) =
-            (PeerSecurity::read(&options.config)?, build_runtime().map_err(|error| error.to_string())?);
-        let handshake = Box::new(Handshake {
-            cluster_id: cluster_id.map_or(0, hash_identifier),
-            ..admin_handshake(ANY_NODE, &options.cluster_name, String::new())
-        });
-        let mut problems = Vec::new();
-        for seed in seeds.iter().map(HostPort::to_string) {
-            match runtime.block_on(admin::send_request(
-                &seed,
-                (*handshake).clone(),
-                &security,
-                &AdminRequest::Join,
-            )) {
-                Ok((responder, AdminResponse::Members { nodes: mut addresses, .. })) => {
-                    let contacts = [responder].into_iter().chain(addresses.keys().copied()).collect();
-                    addresses.insert(responder, seed);
-                    let route = Route::Peers { addresses, handshake, security };
-                    return Ok(BackupClient {
-                        route,
-                        contacts,
-                        connections: BTreeMap::new(),
-                        pinged_at: Instant::now(),
-                        runtime,
-                    });
-                }
-                Ok((_, AdminResponse::Rejected(reason))) => problems.push(format!("{seed}: {reason}")),
-                Ok(_) => problems.push(format!("{seed} sent an unexpected response")),
-                Err(error) => problems.push(format!("{seed}: {error}")),
-            }
-        }
-        Err(format!(
-            "cannot reach the cluster ({}); pass the settings of a running node, including its cluster name and its \
-             secret or certificate",
-            problems.join("; ")
-        ))
+        let mut client = AdminClient::new(seeds, options).map_err(|error| error.to_string())?;
+        client.handshake.cluster_id = cluster_id.map_or(0, hash_identifier);
+        let Members { responder, addresses, .. } = client.with_any_node(|_, members| Ok(members))?;
+        let others = addresses.keys().copied().filter(|node| *node != responder);
+        let contacts = [responder].into_iter().chain(others).collect();
+        let AdminClient { handshake, security, runtime, .. } = client;
+        let route = Route::Peers { addresses, handshake: Box::new(handshake), security };
+        Ok(BackupClient { route, contacts, connections: BTreeMap::new(), pinged_at: Instant::now(), runtime })
     }
 
     /// Returns the nodes that were known when the client connected.

@@ -10,16 +10,15 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use chronik_broker::stored::read_metadata;
-use chronik_log::{Disk, InitialMembers, LogError, NodeIdentity, StoredLevels};
-use chronik_wire::level::{Level, LevelSupport};
+use chronik_log::{Disk, InitialMembers, LogError, NodeIdentity};
 use chronik_wire::types::{DirectoryId, NodeId};
 
+use super::admin_client::{AdminClient, Members};
 use super::options::{NodeOptions, addresses_of};
 use crate::error::NodeError;
 use crate::limits;
 use crate::network::address::HostPort;
-use crate::peers::tcp::admin::{self, AdminRequest, AdminResponse};
-use crate::peers::tcp::{ANY_NODE, Admission, Handshake, PeerSecurity, hash_identifier};
+use crate::peers::tcp::PeerSecurity;
 use crate::system::random::os_random_u64;
 
 /// What a node knows about the members of its cluster at startup.
@@ -85,56 +84,27 @@ fn discover_cluster(
     own_address: String,
     security: &PeerSecurity,
 ) -> Result<(InitialMembers, BTreeMap<NodeId, String>), NodeError> {
-    let runtime = build_runtime()?;
-    let own = admin_handshake(options.node, &options.cluster_name, own_address);
-    let started_at = Instant::now();
-    let mut last_error = String::new();
+    let mut client = AdminClient::with_security(&options.join, &options.cluster_name, security.clone())?;
+    (client.handshake.from, client.handshake.address) = (options.node, own_address);
+    let (started_at, mut logged) = (Instant::now(), String::new());
     loop {
-        let previous_error = std::mem::take(&mut last_error);
-        for address in options.join.iter().map(HostPort::to_string) {
-            match runtime.block_on(admin::send_request(&address, own.clone(), security, &AdminRequest::Join))
-            {
-                Ok((responder, AdminResponse::Members { initial_members, mut nodes })) => {
-                    tracing::info!(node = options.node.0, %address, peer = responder.0, "joining a cluster");
-                    nodes.insert(responder, address);
-                    nodes.remove(&options.node);
-                    return Ok((initial_members, nodes));
-                }
-                Ok((_, AdminResponse::Rejected(reason))) => last_error = format!("{address}: {reason}"),
-                Ok(_) => last_error = format!("{address} sent an unexpected response"),
-                Err(error) => last_error = format!("{address}: {error}"),
+        let error = match client.with_any_node(|_, members| Ok(members)) {
+            Ok(Members { responder, initial, mut addresses }) => {
+                let address = &addresses[&responder];
+                tracing::info!(node = options.node.0, %address, peer = responder.0, "joining a cluster");
+                addresses.remove(&options.node);
+                return Ok((initial, addresses));
             }
-        }
-        if last_error != previous_error {
-            tracing::info!(node = options.node.0, "cannot join the cluster yet: {last_error}");
-        }
+            Err(error) => error,
+        };
         if started_at.elapsed() >= limits::JOIN_TIMEOUT {
-            let problem = format!("timed out joining the cluster; {last_error}");
+            let problem = format!("timed out joining the cluster; {error}");
             return Err(NodeError::Start { node: options.node, problem });
         }
-        runtime.block_on(async { tokio::time::sleep(limits::JOIN_RETRY_BACKOFF).await });
+        if error != logged {
+            tracing::info!(node = options.node.0, "cannot join the cluster yet: {error}");
+            logged = error;
+        }
+        std::thread::sleep(limits::JOIN_RETRY_BACKOFF);
     }
-}
-
-/// Returns the handshake for an admin request. It has no target node, and incarnation 0, which no running
-/// node has.
-pub(super) fn admin_handshake(from: NodeId, cluster_name: &str, address: String) -> Handshake {
-    Handshake {
-        cluster_key: hash_identifier(cluster_name),
-        cluster_id: 0,
-        from,
-        to: ANY_NODE,
-        incarnation: 0,
-        address,
-        admission: Admission::Accepted,
-        support: LevelSupport::CURRENT,
-        levels: StoredLevels::at(Level::OLDEST),
-        origin: None,
-        lane: None,
-    }
-}
-
-pub(super) fn build_runtime() -> Result<tokio::runtime::Runtime, NodeError> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    runtime.map_err(|source| NodeError::System { what: "a timer", source })
 }

@@ -1,15 +1,12 @@
 //! The client side of `chronik-server level`: reads each node's release and level from its handshake, and raises the
 //! level.
 
-use std::collections::BTreeMap;
-
 use chronik_log::StoredLevels;
 use chronik_wire::level::{Level, LevelSupport};
 use chronik_wire::types::NodeId;
 
-use super::admin_client::AdminClient;
+use super::admin_client::{AdminClient, UNEXPECTED_RESPONSE};
 use crate::error::NodeError;
-use crate::network::address::HostPort;
 use crate::peers::tcp::admin::{AdminRequest, AdminResponse};
 
 /// The release and cluster level of one node, as reported by its handshake.
@@ -24,44 +21,29 @@ pub struct NodeRelease {
     pub levels: Result<(LevelSupport, StoredLevels), String>,
 }
 
-/// Reads and raises the cluster level through the Raft listeners of a running cluster.
-#[derive(Debug)]
-pub struct LevelClient(AdminClient);
-
-impl LevelClient {
-    /// Creates a client for the cluster that has a Raft listener at one of `addresses`.
-    ///
-    /// # Errors
-    /// The TLS or secret settings in `config` are invalid.
-    pub fn new(
-        addresses: &[HostPort],
-        cluster_name: &str,
-        config: &BTreeMap<String, String>,
-    ) -> Result<LevelClient, NodeError> {
-        AdminClient::new(addresses, cluster_name, config).map(LevelClient)
-    }
-
+impl AdminClient {
     /// Returns the release and level of every node in the cluster, sorted by node ID.
     ///
     /// # Errors
     /// No node responds.
-    pub fn fetch_node_releases(&self) -> Result<Vec<NodeRelease>, NodeError> {
+    pub fn fetch_node_releases(&mut self) -> Result<Vec<NodeRelease>, NodeError> {
+        let members = self.fetch_members().map_err(NodeError::Level)?;
         let query_node = |(node, address): (NodeId, String)| {
-            let levels = match self.0.fetch_handshake(&address) {
+            let levels = match self.runtime.block_on(self.fetch_handshake(&address)) {
                 Ok(theirs) if theirs.from == node => Ok((theirs.support, theirs.levels)),
                 Ok(theirs) => Err(format!("node {} is at this address", theirs.from)),
                 Err(error) => Err(error.to_string()),
             };
             NodeRelease { node, address, levels }
         };
-        Ok(self.0.fetch_members().map_err(NodeError::Level)?.into_iter().map(query_node).collect())
+        Ok(members.into_iter().map(query_node).collect())
     }
 
     /// Raises the cluster to the highest level that this binary supports.
     ///
     /// # Errors
     /// No node responds, or the cluster rejects the request; the message then names the nodes that prevent it.
-    pub fn raise_to_latest(&self) -> Result<(), NodeError> {
+    pub fn raise_level(&mut self) -> Result<(), NodeError> {
         let level = Level::LATEST;
         let is_capable =
             |node: &NodeRelease| node.levels.as_ref().is_ok_and(|(support, _)| support.includes(level));
@@ -71,11 +53,11 @@ impl LevelClient {
                 "no reachable node supports level {level}; upgrade all nodes first"
             )));
         };
-        let problem = match self.0.request(&address, AdminRequest::RaiseLevel(level)) {
+        let problem = match self.request(&address, AdminRequest::RaiseLevel(level)) {
             Ok((_, AdminResponse::LevelRaised)) => return Ok(()),
-            Ok(_) => format!("{address} sent an unexpected response"),
-            Err(problem) => problem,
+            Ok((_, AdminResponse::Rejected(problem))) | Err(problem) => problem,
+            Ok(_) => UNEXPECTED_RESPONSE.to_owned(),
         };
-        Err(NodeError::Level(format!("cannot raise the level: {problem}")))
+        Err(NodeError::Level(format!("cannot raise the level: {address}: {problem}")))
     }
 }

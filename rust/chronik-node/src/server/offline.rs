@@ -11,11 +11,11 @@ use chronik_broker::DiskUser;
 use chronik_log::{Disk, recovery_marker};
 use chronik_wire::types::{DirectoryId, NodeId};
 
-use super::joining::{admin_handshake, build_runtime};
+use super::admin_client::AdminClient;
 use super::options::NodeOptions;
 use crate::error::NodeError;
 use crate::network::address::HostPort;
-use crate::peers::tcp::{ANY_NODE, Handshake, HandshakeError, PeerSecurity, admin, hash_identifier};
+use crate::peers::tcp::{HandshakeError, hash_identifier};
 use crate::platform::{create_private_directory, create_private_file};
 use crate::system::data_dir::{DataDirLock, Durability, open_data_dir};
 use crate::system::descriptors;
@@ -106,24 +106,17 @@ pub fn find_running_nodes(
     cluster_id: &str,
     addresses: &[(NodeId, HostPort)],
 ) -> Result<BTreeMap<NodeId, String>, NodeError> {
-    let security = PeerSecurity::read(&options.config).map_err(NodeError::InvalidOption)?;
-    let own = Handshake {
-        cluster_id: hash_identifier(cluster_id),
-        ..admin_handshake(ANY_NODE, &options.cluster_name, String::new())
-    };
-    let runtime = build_runtime()?;
+    let mut client = AdminClient::new(&[], options)?;
+    client.handshake.cluster_id = hash_identifier(cluster_id);
     let addresses: BTreeSet<_> =
         addresses.iter().map(|(node, address)| (*node, address.to_string())).collect();
-    let probe = |(node, address): (NodeId, String)| match runtime.block_on(admin::fetch_handshake(
-        &address,
-        own.clone(),
-        &security,
-    )) {
-        Ok(theirs) => Some((theirs.from, format!("at {address}"))),
-        Err(HandshakeError::ForeignCluster { .. } | HandshakeError::Unresolved { .. }) => None,
-        Err(HandshakeError::Socket(error)) if !is_closed_by_peer(error.kind()) => None,
-        Err(error) => Some((node, format!("at {address}, where the handshake failed: {error}"))),
-    };
+    let probe =
+        |(node, address): (NodeId, String)| match client.runtime.block_on(client.fetch_handshake(&address)) {
+            Ok(theirs) => Some((theirs.from, format!("at {address}"))),
+            Err(HandshakeError::ForeignCluster { .. } | HandshakeError::Unresolved { .. }) => None,
+            Err(HandshakeError::Socket(error)) if !is_closed_by_peer(error.kind()) => None,
+            Err(error) => Some((node, format!("at {address}, where the handshake failed: {error}"))),
+        };
     Ok(addresses.into_iter().filter_map(probe).collect())
 }
 

@@ -11,11 +11,11 @@ use chronik_log::{Disk, ReadOnlyDisk, read_levels};
 use chronik_wire::level::Level;
 use futures_util::future::join_all;
 
-use super::joining::{admin_handshake, build_runtime};
+use super::admin_client::AdminClient;
 use super::options::NodeOptions;
 use crate::error::NodeError;
 use crate::network::address::HostPort;
-use crate::peers::tcp::{ANY_NODE, HandshakeError, PeerSecurity, admin};
+use crate::peers::tcp::{HandshakeError, PeerSecurity};
 
 /// Fails if the node has yet to reach [`Level::OLDEST`], and a peer that responds runs below it.
 pub(super) fn check(options: &NodeOptions, security: &PeerSecurity) -> Result<(), NodeError> {
@@ -34,9 +34,9 @@ pub(super) fn check(options: &NodeOptions, security: &PeerSecurity) -> Result<()
         let endpoints = others.filter_map(|broker| broker.peer.clone());
         addresses.extend(endpoints.map(|peer| HostPort { host: peer.host, port: peer.port }.to_string()));
     }
-    let own = admin_handshake(ANY_NODE, &options.cluster_name, String::new());
+    let client = AdminClient::with_security(&[], &options.cluster_name, security.clone())?;
     let check_peer = async |address: &String| {
-        let theirs = admin::fetch_handshake(address, own.clone(), security).await;
+        let theirs = client.fetch_handshake(address).await;
         match theirs.and_then(|theirs| theirs.check_not_at_lower_level()) {
             Err(error @ (HandshakeError::PeerAtLowerLevel { .. } | HandshakeError::NoLevel)) => {
                 Err(NodeError::OutdatedPeer {
@@ -48,5 +48,5 @@ pub(super) fn check(options: &NodeOptions, security: &PeerSecurity) -> Result<()
             _ => Ok(()),
         }
     };
-    build_runtime()?.block_on(join_all(addresses.iter().map(check_peer))).into_iter().collect()
+    client.runtime.block_on(join_all(addresses.iter().map(check_peer))).into_iter().collect()
 }

@@ -26,14 +26,9 @@ pub(super) fn connect(settings: &Settings, timeout: Duration) -> Result<Box<dyn 
     if addresses.is_empty() {
         return Ok(Box::new(KafkaListener::connect(settings, timeout)?));
     }
-    let client = AdminClient::new(&addresses, &options.cluster_name, &options.config)
-        .map_err(|error| Error::Usage(error.to_string()))?;
-    let members = client.fetch_members().map_err(|error| {
-        Error::Failed(format!(
-            "{error}; check that these are Raft ports of running nodes, and that the settings have the peer secret or \
-             certificate"
-        ))
-    })?;
+    let mut client =
+        AdminClient::new(&addresses, &options).map_err(|error| Error::Usage(error.to_string()))?;
+    let members = client.fetch_members().map_err(Error::Failed)?;
     Ok(Box::new(RaftListeners { client, members, responder: None, timeout }))
 }
 
