@@ -63,14 +63,12 @@ PRODUCT_CRATES = [folder.name for folder in rust_crates() if folder.parent == RO
 # Types whose methods are spread over child modules. Such a child module may import its parent even though the parent
 # imports a field's type from it.
 SPLIT_TYPES = {"chronik-replica": ["Replica", "RaftMember"]}
-# The one cycle that no move can remove, because its types contain each other: a shard owns its port, its nodes and
-# their peer connections, the port queues closures that take the shard, and the connections deliver messages to it.
+# The types of these cycles contain each other. `Peers` spawns the tasks that dial and accept, which hold it. A shard
+# owns its port, which queues closures that take the shard.
 ACCEPTED_CYCLES = {
     "chronik-node": [
-        [
-            *("peers/tcp", "peers/tcp/dialer", "peers/tcp/inbound", "peers/tcp/lanes"),
-            *("shard", "shard/disk_thread", "shard/hosted", "shard/log_thread", "shard/port"),
-        ]
+        ["peers/tcp", "peers/tcp/dialer", "peers/tcp/inbound"],
+        ["shard", "shard/disk_thread", "shard/hosted", "shard/log_thread", "shard/port"],
     ]
 }
 

@@ -12,11 +12,11 @@ use chronik_wire::coded::{self, Coded, coded_enum, coded_struct};
 use chronik_wire::level::Level;
 use chronik_wire::types::{DirectoryId, NodeId, PartitionIndex, TopicId};
 
+use crate::config_catalogue::ConfigRules;
 use crate::limits;
 use crate::policy::PolicyDeclaration;
 
 pub mod acls;
-mod config_rules;
 mod delegation_tokens;
 mod partitions;
 mod quotas;
@@ -25,7 +25,6 @@ mod scram;
 mod unclean_elections;
 
 pub use acls::{Acl, AclFilter};
-pub use config_rules::ConfigRules;
 pub use delegation_tokens::{CreateDelegationToken, DelegationToken};
 pub use partitions::{CreatePartitions, MorePartitions};
 pub use quotas::{AlterQuotas, QuotaChange, QuotaEntity, QuotaEntityKind, QuotaValue};

@@ -17,21 +17,14 @@ use chronik_wire::coded::encoded_bytes;
 use chronik_wire::types::Offset;
 
 use crate::apply;
-use crate::apply::old_rules;
 use crate::command::{Action, Command, CommandId};
+use crate::controller_state::ControllerState;
 use crate::image::MetaImage;
+use crate::item_error::ItemError;
 use crate::limits;
-use crate::reply::{CommandReply, ItemError, ReplyBody};
+use crate::old_rules;
+use crate::reply::{CommandReply, ReplyBody};
 use crate::{size, snapshot};
-
-/// The part of the controller's state that actions modify.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct ControllerState {
-    /// The working copy of the image, which is published after each command.
-    pub(crate) image: MetaImage,
-    /// The number of partitions created so far, which is the round-robin position for `placement`.
-    pub(crate) cursor: u64,
-}
 
 /// The replicated state machine that owns the cluster metadata.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

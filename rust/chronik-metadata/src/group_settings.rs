@@ -8,7 +8,7 @@ use chronik_wire::types::NodeId;
 
 use crate::config_catalogue::{self, AutoOffsetReset};
 use crate::image::MetaImage;
-use crate::reply::ItemError;
+use crate::item_error::ItemError;
 
 /// The group setting that names the topic of a share group's dead-letter queue.
 pub const DEAD_LETTER_TOPIC_KEY: &str = "errors.deadletterqueue.topic.name";

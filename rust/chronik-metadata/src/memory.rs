@@ -6,9 +6,10 @@ use chronik_wire::error_code::ErrorCode;
 use crate::apply::reassignments::replica_counts_by_broker;
 use crate::apply::topics::{INTERNAL_TOPICS, SCHEMAS_TOPIC};
 use crate::command::{Action, ConfigUpdate};
-use crate::controller::{Controller, ControllerState};
+use crate::controller::Controller;
+use crate::controller_state::ControllerState;
 use crate::image::MetaImage;
-use crate::reply::ItemError;
+use crate::item_error::ItemError;
 use crate::{apply, limits, size};
 
 impl Controller {

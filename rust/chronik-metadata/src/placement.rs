@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use chronik_wire::level::Level;
 use chronik_wire::types::NodeId;
 
-use crate::apply::old_rules;
+use crate::old_rules;
 
 /// The ring of brokers that replicas are assigned to.
 #[derive(Debug)]

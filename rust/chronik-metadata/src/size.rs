@@ -10,9 +10,9 @@ use chronik_wire::error_code::ErrorCode;
 
 use crate::apply;
 use crate::command::Action;
-use crate::controller::ControllerState;
+use crate::controller_state::ControllerState;
 use crate::image::MetaImage;
-use crate::reply::ItemError;
+use crate::item_error::ItemError;
 
 /// Rejects an action that grows the settings beyond `bytes_max`.
 pub(crate) fn check_size_limit(

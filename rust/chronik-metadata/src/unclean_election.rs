@@ -17,8 +17,8 @@ use chronik_wire::types::{NodeId, Offset};
 
 use crate::assignment::Assignment;
 use crate::command::UncleanElection;
+use crate::item_error::ItemError;
 use crate::limits;
-use crate::reply::ItemError;
 
 const SURVEY_VERSION: u8 = 1;
 

@@ -25,7 +25,7 @@ use super::streams;
 /// The first DescribeGroups version that returns an error for an unknown group.
 const DESCRIBE_NOT_FOUND_FROM: i16 = 6;
 const CLASSIC: &str = "classic";
-pub(crate) const CONSUMER: &str = "consumer";
+const CONSUMER: &str = "consumer";
 const SHARE: &str = "share";
 const STREAMS: &str = "streams";
 

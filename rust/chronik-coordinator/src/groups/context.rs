@@ -12,7 +12,7 @@ use super::limits;
 use super::record::GroupRecord;
 use super::request::GroupReply;
 use super::state::GroupsState;
-use super::streams::StreamsSoftState;
+use super::streams_soft_state::StreamsSoftState;
 use super::timers::{Timer, Timers};
 use super::topic_filter::PatternFilters;
 use crate::coordinator::{CoordinatorBatch, CoordinatorRecord, Inputs, OpenTransaction, Output, RequestId};

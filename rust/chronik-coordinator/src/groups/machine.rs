@@ -18,7 +18,7 @@ use super::expired::ExpiredGroups;
 use super::request::{Caller, GroupCall, GroupControl, GroupControlError, GroupReply, GroupRequest};
 use super::size::check_capacity;
 use super::state::GroupsState;
-use super::streams::StreamsSoftState;
+use super::streams_soft_state::StreamsSoftState;
 use super::timers::{Timer, Timers};
 use super::topic_filter::PatternFilters;
 use super::{admin, classic_protocol, consumer, control, limits, messages, offsets, share, streams};

@@ -10,7 +10,7 @@
 //! - `machine` dispatches each request, with a `context` that collects records and replies, and runs the
 //!   `timers`.
 //! - `record` and `record_codec` implement Kafka's record formats, and `state` is the hard state.
-//! - `classic`, `consumer`, `share` and `streams` implement the four group types, and `migrate` converts
+//! - `classic`, `consumer`, `share` and `streams` implement the four group types, and `consumer/migrate` converts
 //!   between them.
 //! - `classic_groups` holds all classic groups, and `classic_protocol` routes requests of the classic
 //!   protocol.
@@ -37,16 +37,19 @@ mod heartbeat_error;
 pub mod limits;
 mod machine;
 mod messages;
-mod migrate;
 mod offsets;
 mod partitions;
 pub(crate) mod record;
 mod record_codec;
 pub mod request;
 mod share;
+mod share_record;
 mod size;
 mod state;
 mod streams;
+mod streams_record;
+mod streams_soft_state;
+mod streams_tasks;
 #[cfg(test)]
 mod tests;
 mod timers;
@@ -59,7 +62,7 @@ pub use request::{
     Caller, GroupCall, GroupControl, GroupControlError, GroupReply, GroupRequest, ShareInitReport,
     ShareInitRequest, txn_commit_error_response,
 };
-pub(crate) use share::ShareGroupRecord;
+pub(crate) use share_record::ShareGroupRecord;
 pub use state::GroupsState;
-pub(crate) use streams::StreamsGroupRecord;
+pub(crate) use streams_record::StreamsGroupRecord;
 pub use topic_filter::TopicFilter;

@@ -20,8 +20,8 @@ use chronik_wire::types::TopicId;
 
 use super::limits;
 use super::record_codec::{decode_remaining, decode_value, encode_record};
-use super::share::ShareGroupRecord;
-use super::streams::{STREAMS_RECORD_TYPES, StreamsGroupRecord};
+use super::share_record::ShareGroupRecord;
+use super::streams_record::{STREAMS_RECORD_TYPES, StreamsGroupRecord};
 use crate::coordinator::CoordinatorRecord;
 
 const LEGACY_OFFSET: i16 = 0;

@@ -7,9 +7,9 @@ use chronik_wire::error_code::ErrorCode;
 
 use crate::command::acls::{LITERAL, PREFIXED};
 use crate::command::{Acl, AclFilter};
-use crate::controller::ControllerState;
+use crate::controller_state::ControllerState;
+use crate::item_error::ItemError;
 use crate::limits;
-use crate::reply::ItemError;
 
 /// The valid resource types of an ACL, from 2 (TOPIC) to 7 (USER).
 const RESOURCE_TYPES: std::ops::RangeInclusive<u8> = 2..=7;

@@ -8,10 +8,11 @@ use chronik_wire::types::NodeId;
 use super::checks::not_registered_error;
 use super::reassignments::{fill_vacancies, prune_displaced_replicas};
 use crate::command::{BrokerListeners, BrokerRegistration, Endpoint};
-use crate::controller::ControllerState;
+use crate::controller_state::ControllerState;
+use crate::item_error::ItemError;
 use crate::limits;
 use crate::policy::PolicyDeclaration;
-use crate::reply::{ItemError, ReplyBody};
+use crate::reply::ReplyBody;
 use chronik_wire::error_code::ErrorCode;
 
 /// Sets the cluster id unless the cluster already has one. The reply carries the effective id in both cases.

@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::NodeId;
 
-use super::old_rules;
 use crate::image::MetaImage;
+use crate::item_error::ItemError;
 use crate::limits;
-use crate::reply::ItemError;
+use crate::old_rules;
 
 /// Returns the BROKER_ID_NOT_REGISTERED error for `id`.
 pub(crate) fn not_registered_error(id: NodeId) -> ItemError {

@@ -6,13 +6,13 @@ use std::collections::BTreeMap;
 use crate::apply::checks::{find_duplicates, not_registered_error};
 use crate::apply::topics::unknown_topic_error;
 use crate::command::{
-    AlterConfigs, ConfigChange, ConfigOp, ConfigOpKind, ConfigResource, ConfigRules, ConfigUpdate, TopicRef,
+    AlterConfigs, ConfigChange, ConfigOp, ConfigOpKind, ConfigResource, ConfigUpdate, TopicRef,
 };
-use crate::config_catalogue::{self, ConfigKey, ConfigKind};
-use crate::controller::ControllerState;
+use crate::config_catalogue::{self, ConfigKey, ConfigKind, ConfigRules};
+use crate::controller_state::ControllerState;
 use crate::image::{MetaImage, Topic};
+use crate::item_error::ItemError;
 use crate::limits;
-use crate::reply::ItemError;
 use chronik_wire::error_code::ErrorCode;
 
 type Overrides = BTreeMap<String, String>;

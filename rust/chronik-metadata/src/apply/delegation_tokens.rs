@@ -6,9 +6,10 @@ use std::sync::Arc;
 use chronik_wire::error_code::ErrorCode;
 
 use crate::command::{CreateDelegationToken, DelegationToken};
-use crate::controller::ControllerState;
+use crate::controller_state::ControllerState;
+use crate::item_error::ItemError;
 use crate::limits::{DELEGATION_TOKEN_PRINCIPAL_BYTES_MAX, DELEGATION_TOKENS_MAX};
-use crate::reply::{ItemError, ReplyBody};
+use crate::reply::ReplyBody;
 
 /// Stores a token and removes the tokens that expired before `forget_before_ms`.
 pub(crate) fn create(

@@ -8,11 +8,12 @@ use chronik_wire::types::TopicId;
 
 use super::topics::{SCHEMAS_TOPIC, check_not_pending, unknown_topic_error};
 use crate::command::{DeleteTopics, TopicRef};
-use crate::controller::ControllerState;
+use crate::controller_state::ControllerState;
 use crate::deletion::PendingDeletion;
 use crate::image::{MetaImage, Topic};
+use crate::item_error::ItemError;
 use crate::limits;
-use crate::reply::{DeletedTopic, ItemError, ReplyBody};
+use crate::reply::{DeletedTopic, ReplyBody};
 
 type Outcomes = Vec<(TopicRef, Result<DeletedTopic, ItemError>)>;
 

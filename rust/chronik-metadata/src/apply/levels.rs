@@ -5,8 +5,9 @@ use chronik_wire::error_code::ErrorCode;
 use chronik_wire::level::Level;
 
 use crate::command::Action;
-use crate::controller::ControllerState;
-use crate::reply::{ItemError, ReplyBody};
+use crate::controller_state::ControllerState;
+use crate::item_error::ItemError;
+use crate::reply::ReplyBody;
 
 /// Raises the cluster level. The level never decreases, so several nodes can safely propose the same command.
 pub(crate) fn raise(state: &mut ControllerState, level: Level) -> ReplyBody {

@@ -11,7 +11,6 @@ pub(crate) mod delegation_tokens;
 mod deletions;
 pub(crate) mod levels;
 mod losses;
-pub mod old_rules;
 pub(crate) mod partitions;
 pub(crate) mod quotas;
 pub(crate) mod reassignments;
@@ -20,9 +19,10 @@ pub(crate) mod topics;
 pub(crate) mod unclean_elections;
 
 use crate::command::Action;
-use crate::controller::ControllerState;
+use crate::controller_state::ControllerState;
+use crate::item_error::ItemError;
 use crate::limits;
-use crate::reply::{ItemError, ReplyBody};
+use crate::reply::ReplyBody;
 use chronik_wire::error_code::ErrorCode;
 
 /// Applies one action to the state and returns the body of its reply.

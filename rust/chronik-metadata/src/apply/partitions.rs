@@ -11,9 +11,9 @@ use crate::apply::topics::{
 };
 use crate::assignment::Assignment;
 use crate::command::{CreatePartitions, MorePartitions, TopicRef};
-use crate::controller::ControllerState;
+use crate::controller_state::ControllerState;
 use crate::image::Topic;
-use crate::reply::ItemError;
+use crate::item_error::ItemError;
 
 /// Adds partitions to each topic independently and returns one result per topic.
 pub(crate) fn create(

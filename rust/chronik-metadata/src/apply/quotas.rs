@@ -7,9 +7,9 @@ use chronik_wire::error_code::ErrorCode;
 
 use crate::apply::checks::find_duplicates;
 use crate::command::{AlterQuotas, QuotaChange, QuotaEntity, QuotaEntityKind, QuotaValue};
-use crate::controller::ControllerState;
+use crate::controller_state::ControllerState;
+use crate::item_error::ItemError;
 use crate::limits;
-use crate::reply::ItemError;
 
 /// The numeric type of a quota, which determines its maximum and whether it may be fractional.
 #[derive(Clone, Copy)]

@@ -11,12 +11,13 @@ use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::{NodeId, PartitionKey};
 
 use super::checks::{check_not_draining, check_replica_list, not_registered_error};
-use super::old_rules;
 use crate::assignment::{Assignment, DisplacedReplica};
 use crate::command::{AlterReassignment, AlterReassignments, ArrivedPartition, DamagedReplica, DrainBroker};
-use crate::controller::ControllerState;
+use crate::controller_state::ControllerState;
 use crate::image::{MetaImage, Topic};
-use crate::reply::{ItemError, ReplyBody};
+use crate::item_error::ItemError;
+use crate::old_rules;
+use crate::reply::ReplyBody;
 
 /// Starts, replaces or cancels each reassignment independently and returns one result per partition.
 pub(crate) fn alter(state: &mut ControllerState, alter: &AlterReassignments) -> Vec<Result<(), ItemError>> {

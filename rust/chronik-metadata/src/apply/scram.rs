@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use chronik_wire::error_code::ErrorCode;
 
-use super::old_rules;
 use crate::command::{AlterScramCredentials, DelegationToken, ScramCredential, ScramMechanism};
-use crate::controller::ControllerState;
+use crate::controller_state::ControllerState;
 use crate::image::MetaImage;
+use crate::item_error::ItemError;
 use crate::limits;
-use crate::reply::ItemError;
+use crate::old_rules;
 
 /// Applies each change independently and returns one result per change.
 pub(crate) fn alter(

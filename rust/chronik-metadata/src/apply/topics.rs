@@ -6,15 +6,16 @@ use std::collections::BTreeMap;
 use chronik_wire::types::{NodeId, TopicId};
 
 use super::checks::{check_not_draining, check_replica_list, find_duplicates};
-use super::old_rules;
 use crate::assignment::{Assignment, DisplacedReplica};
 use crate::command::{CreateTopics, NewTopic, TopicDefaults, TopicRef};
 use crate::config_catalogue;
-use crate::controller::ControllerState;
+use crate::controller_state::ControllerState;
 use crate::image::{MetaImage, Topic};
+use crate::item_error::ItemError;
 use crate::limits;
+use crate::old_rules;
 use crate::placement::Placement;
-use crate::reply::{CreatedTopic, ItemError};
+use crate::reply::CreatedTopic;
 use chronik_wire::error_code::ErrorCode;
 
 /// Creates each topic independently and returns one result per topic.

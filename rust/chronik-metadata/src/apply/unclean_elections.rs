@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use chronik_wire::types::{NodeId, TopicId};
 
-use super::old_rules;
 use super::reassignments::{choose_replacement_broker, replica_counts_by_broker};
 use crate::assignment::Assignment;
 use crate::command::{ElectUnclean, UncleanElection};
-use crate::controller::ControllerState;
+use crate::controller_state::ControllerState;
 use crate::image::{MetaImage, Topic};
+use crate::old_rules;
 use crate::reply::ReplyBody;
 
 /// Applies each election that is not outdated. The proposer finds the outcome in the image.

@@ -3,12 +3,12 @@
 use chronik_wire::level::Level;
 
 use super::allowed_values;
+use super::config_rules::ConfigRules;
 use super::key::ConflictRule::{False, Intersection, Largest, MostCommon, Own};
 use super::key::{
     ConfigKey, ConfigKind, ServerNames, boolean, class, double, int, list, long, short, string,
     without_default,
 };
-use crate::command::ConfigRules;
 
 /// The broker keys, grouped by area. The parent module sorts them once for lookups.
 pub(super) static BROKER_KEYS: &[&[ConfigKey]] = &[

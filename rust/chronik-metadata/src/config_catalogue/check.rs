@@ -5,14 +5,14 @@ use std::collections::BTreeMap;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::level::Level;
 
+use super::config_rules::ConfigRules;
 use super::key::{ConfigKey, ConfigKind, ConfigScope, ValueRule};
 use super::{
     AutoOffsetReset, SettingName, broker_key, controller_broker_key, displayable_name, group_key, ignored,
     security, topic_key, unknown_broker_key_error, unknown_group_key_error, unknown_topic_key_error,
 };
-use crate::command::ConfigRules;
+use crate::item_error::ItemError;
 use crate::limits;
-use crate::reply::ItemError;
 
 /// The result of [`check_broker_config`]: the validated configuration, and one warning per key that is wholly
 /// or partly ignored.
@@ -147,7 +147,7 @@ pub fn check_dynamic_broker_config(
     })
 }
 
-pub(super) fn invalid_value_error(name: &str, value: &str, reason: &str) -> ItemError {
+pub(crate) fn invalid_value_error(name: &str, value: &str, reason: &str) -> ItemError {
     let displayed_value: String = value.escape_debug().take(100).collect();
     ItemError::new(
         ErrorCode::INVALID_CONFIG,

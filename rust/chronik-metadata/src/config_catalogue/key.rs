@@ -6,7 +6,7 @@
 
 use chronik_wire::level::Level;
 
-use crate::command::ConfigRules;
+use super::config_rules::ConfigRules;
 
 /// The type of a configuration value. The discriminants are Kafka's codes (DescribeConfigs v3+).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -6,6 +6,7 @@
 mod allowed_values;
 mod broker_keys;
 mod check;
+mod config_rules;
 mod group_keys;
 mod ignored;
 mod key;
@@ -14,7 +15,6 @@ mod nearest;
 mod offset_reset;
 #[cfg(test)]
 mod page;
-mod pre_proposal;
 mod security;
 pub mod server_keys;
 mod topic_keys;
@@ -27,7 +27,10 @@ pub use check::{
     ValidatedBrokerConfig, check_broker_config, check_dynamic_broker_config, check_group_config,
     check_topic_config, is_secret,
 };
-pub(crate) use check::{check_broker_key_level, check_group_key_level, check_topic_key_level};
+pub(crate) use check::{
+    check_broker_key_level, check_group_key_level, check_topic_key_level, invalid_value_error,
+};
+pub use config_rules::ConfigRules;
 pub(crate) use group_keys::{SESSION_AND_HEARTBEAT_KEYS, bounds as group_bounds};
 pub use key::{
     ConfigEffect, ConfigKey, ConfigKind, ConfigOwner, ConfigScope, ConflictRule, ServerNames, ValueRule,
@@ -35,7 +38,6 @@ pub use key::{
 pub use listener_prefix::SettingName;
 pub use nearest::{did_you_mean, nearest_among};
 pub use offset_reset::AutoOffsetReset;
-pub use pre_proposal::check_additional_topic_rules;
 pub use security::{displayable_name, is_security_critical};
 pub(crate) use topic_keys::{Synonym, UnitConversion, spellings, synonyms};
 pub(crate) use unknown::{unknown_broker_key_error, unknown_group_key_error, unknown_topic_key_error};
@@ -118,7 +120,7 @@ mod tests {
     }
 
     /// Returns the concatenated source code of the workspace, without comment lines, tests, development
-    /// crates and the catalogue itself.
+    /// crates, and the code that only validates keys.
     fn read_production_source() -> String {
         let crates = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
         let (mut folders, mut text) = (vec![crates], String::new());
@@ -129,7 +131,7 @@ mod tests {
                 let skipped = ["config_catalogue", "tests", "dev"];
                 if path.is_dir() && !skipped.contains(&name) {
                     folders.push(path);
-                } else if name.ends_with(".rs") && name != "tests.rs" {
+                } else if name.ends_with(".rs") && name != "tests.rs" && name != "pre_proposal.rs" {
                     let source = std::fs::read_to_string(&path).expect("text");
                     let code = source.split("#[cfg(test)]").next().unwrap_or_default();
                     text.extend(code.lines().filter(|line| !line.trim_start().starts_with("//")));

@@ -10,7 +10,7 @@ use super::{
     ConfigKey, broker_synonyms, controller_broker_key, controller_broker_keys, did_you_mean, group_bounds,
     group_key, group_keys, nearest_among, topic_key, topic_keys,
 };
-use crate::reply::ItemError;
+use crate::item_error::ItemError;
 
 /// The maximum number of characters of an unknown name that a message includes.
 const DISPLAYED_CHARS_MAX: usize = 100;

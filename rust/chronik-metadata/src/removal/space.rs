@@ -8,10 +8,10 @@ use chronik_wire::types::{NodeId, PartitionKey};
 
 use crate::apply::reassignments;
 use crate::command::{AlterReassignment, AlterReassignments};
-use crate::controller::ControllerState;
+use crate::controller_state::ControllerState;
 use crate::image::MetaImage;
+use crate::item_error::ItemError;
 use crate::limits::RECEIVER_FREE_BYTES_MIN;
-use crate::reply::ItemError;
 
 const MIB: u64 = 1 << 20;
 

@@ -18,7 +18,7 @@ use super::runner::StopMode;
 use super::{Cluster, membership, topics};
 use crate::client_security::CertificateFlaw;
 use crate::limits;
-use crate::peers::links::Links;
+use crate::shard::links::Links;
 use crate::shard::shutdown;
 use crate::shard::sync_delay::SyncDelay;
 use crate::system::data_dir::Durability;

@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use super::error::ClusterError;
 use super::shards::Shards;
 use crate::launch;
-use crate::peers::links::Links;
+use crate::shard::links::Links;
 
 /// The links between the nodes of a cluster.
 pub(super) struct NodeLinks {

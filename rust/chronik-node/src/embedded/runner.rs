@@ -22,7 +22,7 @@ use crate::limits;
 use crate::network::admission::ConnectionLimiter;
 use crate::peers::tcp::backup_endpoint::BackupEndpoint;
 use crate::peers::tcp::inactivity::peer_inactivity_timeout;
-use crate::peers::tcp::{PeerSecurity, PeersConfig};
+use crate::peers::tcp::{PeerSecurity, Peers, PeersConfig};
 use crate::shard::hosted::NodePlan;
 use crate::shard::sync_delay::SyncDelay;
 use crate::shard::{Shard, shutdown};
@@ -197,7 +197,7 @@ impl NodeRunner {
             for hosted in shard.hosted_nodes() {
                 if !shard.links().borrow().is_cut(node, hosted.node) {
                     let _scope = hosted.scope.enter_log_scope();
-                    if let Some(peers) = &*hosted.peers.borrow() {
+                    if let Some(peers) = Peers::of(&hosted) {
                         peers.close_inbound(node);
                     }
                     hosted.broker.on_peer_stopped(node);

@@ -1,7 +1,3 @@
-//! Communication between nodes: injected link faults, in-process message queues, and TCP connections between
-//! processes.
+//! TCP connections between nodes. Nodes in one process can also exchange messages through their shards.
 
-pub(crate) mod backlog;
-pub(crate) mod delayed;
-pub(crate) mod links;
 pub(crate) mod tcp;

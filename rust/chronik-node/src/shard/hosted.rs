@@ -22,13 +22,12 @@ use tokio::sync::watch;
 use super::disk_thread::{DiskThreads, JournalWriter};
 use super::heap::HeapPeaks;
 use super::log_thread::LogThread;
+use super::peer_routes::{Lanes, MainConnections};
 use super::port::{HostSender, ShardPort};
 use super::sync_delay::{self, SyncDelay};
 use crate::client_security::ClientSecurity;
 use crate::network::open_connections::OpenConnections;
-use crate::peers::backlog::Backlog;
-use crate::peers::tcp::Peers;
-use crate::peers::tcp::lanes::Lanes;
+use crate::shard::backlog::Backlog;
 use crate::shard::broker_runtime::BrokerRuntime;
 use crate::shard::task_scope::TaskScope;
 use crate::system::clock::Clock;
@@ -86,7 +85,7 @@ pub(crate) struct HostedNode {
     /// The client connections that this shard serves.
     pub(crate) connections: Rc<OpenConnections>,
     /// The node's main TCP peer connections. Set only on shard 0, and only if the node uses the TCP transport.
-    pub(crate) peers: RefCell<Option<Rc<Peers>>>,
+    pub(crate) peers: RefCell<Option<Rc<dyn MainConnections>>>,
     /// The TCP connections on which this shard sends the messages of its replicas.
     pub(crate) lanes: Rc<Lanes>,
     shard: usize,

@@ -4,12 +4,16 @@
 //! The shard owns its part of each node and routes the messages between nodes. Its event loop (`turn.rs`)
 //! drives the nodes, and other threads communicate with it through its [`ShardPort`].
 
+mod backlog;
 mod broker_runtime;
+mod delayed;
 mod disk_thread;
 mod fair_yield;
 mod heap;
 pub(crate) mod hosted;
+pub(crate) mod links;
 mod log_thread;
+pub(crate) mod peer_routes;
 pub(crate) mod port;
 pub(crate) mod shutdown;
 pub(crate) mod sync_delay;
@@ -32,9 +36,9 @@ use tokio::sync::oneshot;
 use self::hosted::HostedNode;
 use self::port::{ShardEvent, ShardPort};
 pub(crate) use self::thread::ShardThread;
-use crate::peers::delayed::{DelayQueue, DelayedMessage};
-use crate::peers::links::{LinkDecision, Links};
-use crate::peers::tcp::lanes::LaneOutcome;
+use crate::shard::delayed::{DelayQueue, DelayedMessage};
+use crate::shard::links::{LinkDecision, Links};
+use crate::shard::peer_routes::LaneOutcome;
 use crate::system::clock::Clock;
 
 /// How messages travel between nodes.

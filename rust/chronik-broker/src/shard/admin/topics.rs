@@ -8,10 +8,10 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use chronik_metadata::limits::REPLICATION_FACTOR_DEFAULT;
+use chronik_metadata::old_rules;
 use chronik_metadata::{
     Action, CreateTopics, CreatedTopic, ItemError, MetaImage, NewTopic, ReplyBody, TopicDefaults,
 };
-use chronik_metadata::{config_catalogue, old_rules};
 use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::{Offset, TopicId};
@@ -67,7 +67,7 @@ pub(crate) fn check_new_topic(image: &MetaImage, topic: &NewTopic) -> Result<(),
 /// Applies the rules for configs that the controller does not check.
 pub(crate) fn check_new_topic_configs(topic: &NewTopic) -> Result<(), ItemError> {
     let configs = topic.configs.iter().filter_map(|(name, value)| Some((name.as_str(), value.as_deref()?)));
-    config_catalogue::check_additional_topic_rules(&configs.collect())
+    chronik_metadata::check_additional_topic_rules(&configs.collect())
 }
 
 /// Creates topics, adds partitions and deletes topics through the controller.

@@ -16,14 +16,13 @@ use chronik_wire::messages::{HeartbeatRequest, JoinGroupResponse, SyncGroupReque
 
 use super::heartbeat::replace_static_member;
 use super::leave::remove_members;
+use super::migrate;
 use super::{restart_session, subscribe, update};
-use crate::groups::admin::CONSUMER;
 use crate::groups::classic::{JoinRequest, join_error};
 use crate::groups::classic_groups::ClassicGroups;
 use crate::groups::config::MigrationPolicy;
 use crate::groups::consumer_protocol;
 use crate::groups::context::Context;
-use crate::groups::migrate;
 use crate::groups::request::GroupReply;
 use crate::groups::state::{ConsumerGroup, Member, MemberState};
 use crate::groups::timers::Timer;
@@ -62,7 +61,7 @@ fn join_consumer_group(
 ) -> Result<JoinGroupResponse, (String, ErrorCode)> {
     let Some(consumer) = ctx.state.consumer_group(group) else { return Ok(JoinGroupResponse::default()) };
     let reject = |error: ErrorCode| (request.member_id.clone(), error);
-    let is_consumer = request.protocol_type == CONSUMER;
+    let is_consumer = request.protocol_type == consumer_protocol::PROTOCOL_TYPE;
     if !is_consumer || ctx.config.consumer.migration == MigrationPolicy::Disabled {
         return Err((String::new(), ErrorCode::INCONSISTENT_GROUP_PROTOCOL));
     }

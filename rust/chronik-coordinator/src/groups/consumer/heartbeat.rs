@@ -16,6 +16,7 @@ use chronik_wire::messages::consumer_group_heartbeat::{Assignment, TopicPartitio
 use chronik_wire::messages::group_records::ConsumerGroupMemberMetadataValue;
 use chronik_wire::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse};
 
+use super::migrate;
 use super::{restart_session, update};
 use crate::groups::classic_groups::ClassicGroups;
 use crate::groups::context::Context;
@@ -23,7 +24,6 @@ use crate::groups::epochs::{JOIN_EPOCH, LEAVE_EPOCH, LEAVE_STATIC_EPOCH};
 use crate::groups::heartbeat_error::{HeartbeatError, heartbeat_error};
 use crate::groups::limits;
 use crate::groups::messages;
-use crate::groups::migrate;
 use crate::groups::partitions::Partitions;
 use crate::groups::record::GroupRecord;
 use crate::groups::request::Caller;

@@ -11,13 +11,13 @@ use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse};
 
+use super::migrate;
 use super::{cancel_member_timers, update};
 use crate::groups::classic_groups::ClassicGroups;
 use crate::groups::context::Context;
 use crate::groups::epochs::LEAVE_STATIC_EPOCH;
 use crate::groups::heartbeat_error::{HeartbeatError, heartbeat_error};
 use crate::groups::messages;
-use crate::groups::migrate;
 use crate::groups::partitions::Partitions;
 use crate::groups::record::GroupRecord;
 use crate::groups::state::{Member, MemberState};

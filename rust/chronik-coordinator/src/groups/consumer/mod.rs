@@ -23,6 +23,7 @@ mod describe;
 mod group;
 mod heartbeat;
 mod leave;
+pub(crate) mod migrate;
 mod reconcile;
 mod subscribe;
 mod update;
@@ -33,7 +34,7 @@ pub(crate) use describe::describe;
 pub(crate) use heartbeat::heartbeat;
 pub(crate) use leave::on_timer;
 pub(crate) use subscribe::topics_hash;
-pub(crate) use update::{force_rebalance, target_assignment_value};
+pub(crate) use update::force_rebalance;
 
 use super::context::Context;
 use super::state::{Member, MemberState, Membership};

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use chronik_metadata::MetaImage;
 use chronik_wire::types::TopicId;
 
-use super::record::ShareGroupRecord;
 use crate::groups::partitions::Partitions;
+use crate::groups::share_record::ShareGroupRecord;
 use crate::groups::state::{NamedPartitions, ShareGroup, ShareMember};
 
 impl ShareGroup {

@@ -14,18 +14,18 @@ use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::group_records::ShareGroupMemberMetadataValue;
 use chronik_wire::messages::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
 
-use super::record::ShareGroupRecord;
 use super::response::{build_response, error_response};
 use super::{restart_session, states, update};
 use crate::groups::classic_groups::{ClassicGroups, group_exists};
+use crate::groups::consumer::migrate;
 use crate::groups::context::Context;
 use crate::groups::epochs::{JOIN_EPOCH, LEAVE_EPOCH};
 use crate::groups::heartbeat_error::{HeartbeatError, heartbeat_error};
 use crate::groups::limits;
 use crate::groups::messages;
-use crate::groups::migrate;
 use crate::groups::record::GroupRecord;
 use crate::groups::request::{Caller, ShareInitRequest};
+use crate::groups::share_record::ShareGroupRecord;
 use crate::groups::state::{ShareGroup, ShareMember};
 use crate::groups::timers::Timer;
 

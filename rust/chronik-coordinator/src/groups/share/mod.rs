@@ -17,7 +17,6 @@ mod assignor;
 mod describe;
 mod group;
 mod heartbeat;
-mod record;
 mod response;
 mod states;
 mod update;
@@ -26,7 +25,6 @@ use std::sync::Arc;
 
 pub(crate) use describe::describe;
 pub(crate) use heartbeat::{heartbeat, on_timer};
-pub(crate) use record::ShareGroupRecord;
 pub(crate) use states::{
     initialized_partitions, on_states_deleted, on_states_initialized, prepare_offset_reset,
     prepare_state_deletion, record_for_deleted_topics,

@@ -18,16 +18,16 @@ use chronik_wire::messages::ShareGroupHeartbeatResponse;
 use chronik_wire::messages::group_records::{ShareGroupMetadataValue, ShareTopicPartitions};
 use chronik_wire::types::TopicId;
 
-use super::record::ShareGroupRecord;
 use super::response::{build_response, error_response};
 use super::update;
 use crate::groups::classic_groups::{ClassicGroups, group_exists};
+use crate::groups::consumer::migrate;
 use crate::groups::context::Context;
 use crate::groups::epochs::next_epoch;
 use crate::groups::limits;
-use crate::groups::migrate;
 use crate::groups::record::GroupRecord;
 use crate::groups::request::{ShareInitReport, ShareInitRequest};
+use crate::groups::share_record::ShareGroupRecord;
 use crate::groups::state::{
     GroupsState, NamedPartitions, ShareGroup, named_partitions_from_lists, named_partitions_to_lists,
 };

@@ -12,11 +12,11 @@ use chronik_wire::messages::group_records::{
 use chronik_wire::types::TopicId;
 
 use super::assignor::{self, MemberSubscription};
-use super::record::ShareGroupRecord;
 use crate::groups::consumer::topics_hash;
 use crate::groups::context::Context;
 use crate::groups::epochs::next_epoch;
 use crate::groups::partitions::Partitions;
+use crate::groups::share_record::ShareGroupRecord;
 use crate::groups::state::{ShareGroup, ShareMember};
 
 /// Bumps the group epoch if `force` is set, if the metadata of the subscribed topics has changed, or if an

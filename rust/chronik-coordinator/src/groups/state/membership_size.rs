@@ -11,7 +11,7 @@ use super::footprint::Footprint;
 use crate::groups::partitions::PartitionSet;
 use crate::groups::record::GroupRecord;
 use crate::groups::record_codec::encode_with_prefix;
-use crate::groups::streams::Assignment;
+use crate::groups::streams_tasks::Assignment;
 use crate::groups::{ShareGroupRecord as Share, StreamsGroupRecord as Streams};
 
 /// An entry in a group's map of members or targets, with its timers.

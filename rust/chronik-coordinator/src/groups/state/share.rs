@@ -11,7 +11,7 @@ use chronik_wire::messages::group_records::{
 use chronik_wire::types::TopicId;
 
 use crate::groups::partitions::Partitions;
-use crate::groups::share::ShareGroupRecord;
+use crate::groups::share_record::ShareGroupRecord;
 
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct ShareGroup {

@@ -1,5 +1,5 @@
 //! The hard state of a streams group (KIP-1071), as built from its records. Only the timers and
-//! [`StreamsSoftState`](crate::groups::streams::StreamsSoftState) are not stored in the log.
+//! [`StreamsSoftState`](crate::groups::streams_soft_state::StreamsSoftState) are not stored in the log.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,7 +13,8 @@ use chronik_wire::messages::streams_group_records::{
 
 use super::MemberState;
 use crate::groups::epochs::FIRST_EPOCH;
-use crate::groups::streams::{Assignment, StreamsGroupRecord, Task, Tasks, tasks_to_lists};
+use crate::groups::streams_record::StreamsGroupRecord;
+use crate::groups::streams_tasks::{Assignment, Task, Tasks, tasks_to_lists};
 
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct StreamsGroup {

@@ -14,8 +14,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::tasks::{Assignment, Task};
 use super::topology::ConfiguredSubtopology;
+use crate::groups::streams_tasks::{Assignment, Task};
 
 /// The assignor's input for one member.
 #[derive(Debug)]

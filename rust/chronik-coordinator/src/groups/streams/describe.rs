@@ -10,9 +10,9 @@ use chronik_wire::messages::streams_group_describe::{
     Member as DescribedMember,
 };
 
-use super::tasks::{Assignment, tasks_to_lists};
 use super::topology::{ConfiguredTopology, configure};
 use crate::groups::state::{GroupsState, StreamsGroup, StreamsMember};
+use crate::groups::streams_tasks::{Assignment, tasks_to_lists};
 
 /// Describes a streams group. The result has `GROUP_ID_NOT_FOUND` if the group does not exist or is of
 /// another type.

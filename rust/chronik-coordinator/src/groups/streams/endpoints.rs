@@ -8,8 +8,8 @@ use chronik_wire::messages::streams_common::Topology;
 use chronik_wire::messages::streams_group_heartbeat::{EndpointToPartitions, TopicPartition};
 
 use super::partition_counts::input_topics;
-use super::tasks::Tasks;
 use crate::groups::state::StreamsGroup;
+use crate::groups::streams_tasks::Tasks;
 
 /// Returns the active and standby partitions of every member that has a user endpoint.
 pub(super) fn partitions_by_endpoint(streams: &StreamsGroup, image: &MetaImage) -> Vec<EndpointToPartitions> {

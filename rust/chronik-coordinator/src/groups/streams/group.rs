@@ -8,9 +8,9 @@ use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::TopicId;
 
 use super::partition_counts::input_topics;
-use super::record::StreamsGroupRecord;
 use crate::groups::offsets::{Committer, MEMBER_EPOCH_FROM};
 use crate::groups::state::{MemberState, StreamsGroup, StreamsMember};
+use crate::groups::streams_record::StreamsGroupRecord;
 
 impl StreamsGroup {
     /// Returns Kafka's name for the group state.

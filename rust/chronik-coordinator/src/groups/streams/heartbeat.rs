@@ -18,20 +18,20 @@ use chronik_wire::messages::streams_group_heartbeat::{Status, status};
 use chronik_wire::messages::streams_group_records::StreamsGroupMemberMetadataValue;
 use chronik_wire::messages::{StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse};
 
-use super::record::StreamsGroupRecord;
-use super::tasks::{Assignment, tasks_to_lists};
 use super::topology::{ConfiguredTopology, configure};
 use super::validate::validate_request;
 use super::{endpoints, leave, restart_session, update};
 use crate::groups::classic_groups::{ClassicGroups, group_exists};
+use crate::groups::consumer::migrate;
 use crate::groups::context::Context;
 use crate::groups::epochs::{JOIN_EPOCH, LEAVE_EPOCH};
 use crate::groups::heartbeat_error::{HeartbeatError, heartbeat_error};
 use crate::groups::messages;
-use crate::groups::migrate;
 use crate::groups::record::GroupRecord;
 use crate::groups::request::Caller;
 use crate::groups::state::{MemberState, StreamsGroup, StreamsMember};
+use crate::groups::streams_record::StreamsGroupRecord;
+use crate::groups::streams_tasks::{Assignment, tasks_to_lists};
 use crate::groups::timers::Timer;
 
 /// Handles a heartbeat. Returns the response, or a list of internal topics that the broker must create before

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::{StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse};
 
-use super::record::StreamsGroupRecord;
 use super::update;
 use crate::groups::context::Context;
 use crate::groups::heartbeat_error::{HeartbeatError, heartbeat_error};
 use crate::groups::messages;
+use crate::groups::streams_record::StreamsGroupRecord;
 use crate::groups::timers::Timer;
 
 /// Handles a heartbeat with which a member leaves the group.

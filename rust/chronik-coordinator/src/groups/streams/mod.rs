@@ -20,10 +20,7 @@ mod heartbeat;
 mod leave;
 mod partition_counts;
 mod reconcile;
-mod record;
 mod repartition;
-mod soft_state;
-mod tasks;
 mod topology;
 #[cfg(test)]
 mod topology_tests;
@@ -35,9 +32,6 @@ use std::sync::Arc;
 pub(crate) use describe::describe;
 pub(crate) use heartbeat::heartbeat;
 pub(crate) use leave::on_timer;
-pub(crate) use record::{STREAMS_RECORD_TYPES, StreamsGroupRecord};
-pub(crate) use soft_state::StreamsSoftState;
-pub(crate) use tasks::{Assignment, Task, Tasks, tasks_to_lists};
 
 use super::context::Context;
 use super::state::{MemberState, Membership};

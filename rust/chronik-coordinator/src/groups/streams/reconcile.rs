@@ -14,8 +14,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::tasks::{Assignment, Task, Tasks};
 use crate::groups::state::{MemberState, StreamsGroup, StreamsMember};
+use crate::groups::streams_tasks::{Assignment, Task, Tasks};
 
 /// Returns the member's state after one step, or `None` if nothing changes. `owned` holds the tasks that the
 /// member reports, if the heartbeat includes them.

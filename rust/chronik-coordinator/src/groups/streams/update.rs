@@ -11,13 +11,13 @@ use chronik_wire::messages::streams_group_records::{
 
 use super::assignor::{self, AssignorMember};
 use super::reconcile;
-use super::record::StreamsGroupRecord;
-use super::tasks::Assignment;
 use super::topology::{ConfiguredTopology, configure};
 use crate::groups::consumer::topics_hash;
 use crate::groups::context::Context;
 use crate::groups::epochs::next_epoch;
 use crate::groups::state::{MemberState, StreamsGroup, target_assignment_value};
+use crate::groups::streams_record::StreamsGroupRecord;
+use crate::groups::streams_tasks::Assignment;
 use crate::groups::timers::Timer;
 
 /// Kafka's name for the only configuration that the assignment depends on.

@@ -21,11 +21,11 @@ use tokio::net::TcpStream;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 
-use super::HandshakeError;
 use super::admin::{AdminResponse, receive_frame};
 use super::backup::{BackupConnection, BackupTarget};
 use super::secret::PeerSecret;
 use super::stream::PeerStream;
+use super::{HandshakeError, Peers};
 use crate::network::ports::{BoundPort, ListeningPort};
 use crate::shard::Shard;
 use crate::shard::task_scope::TaskScope;
@@ -152,7 +152,7 @@ async fn serve(
     // The nodes of an embedded cluster share their shards. A session is a task of its node, so that it ends with it.
     let hosted = shard.upgrade().and_then(|shard| shard.hosted_node(node).or_else(|| shard.hosted_node(own)));
     let Some(hosted) = hosted else { return Ok(()) };
-    let (is_local, peers) = (hosted.node == node, hosted.peers.borrow().clone());
+    let (is_local, peers) = (hosted.node == node, Peers::of(&hosted));
     hosted.scope.spawn(async move {
         let _slot = slot;
         let nodes = peers.as_ref().map_or_else(BTreeMap::new, |peers| peers.member_addresses());

@@ -209,6 +209,7 @@ async fn wait_until_unusable(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::shard::peer_routes::MainConnections;
     use std::collections::BTreeMap;
     use std::time::Duration;
 

@@ -9,8 +9,6 @@
 //! ends with the main connection. A shard without a lane sends through shard 0. Raft tolerates the
 //! reordering that a change between the two causes.
 
-use std::cell::RefCell;
-use std::collections::BTreeMap;
 use std::pin::pin;
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
@@ -30,66 +28,22 @@ use super::{Handshake, Peers, dial, inbound};
 use crate::limits;
 use crate::shard::Shard;
 use crate::shard::hosted::HostedNode;
+use crate::shard::peer_routes::{Lane, OpenLane};
 use crate::shard::port::ShardEvent;
 use crate::system::descriptors;
 use crate::system::polling::poll_only_when_woken;
 
-/// The open outbound lanes of one node on one shard, by peer.
-#[derive(Default)]
-pub(crate) struct Lanes(RefCell<BTreeMap<NodeId, Rc<Sender>>>);
-
-/// What remains to be done with a message that was offered to a lane.
-#[expect(clippy::large_enum_variant, reason = "a value is matched immediately, and boxing would allocate")]
-pub(crate) enum LaneOutcome {
-    Queued,
-    /// The lane's queue is full.
-    Dropped,
-    /// The message must be sent on the main connection.
-    UseMain(PeerMessage),
-}
-
-impl Lanes {
-    /// Queues a message on the lane to `to`, if there is one and the message belongs there.
-    pub(crate) fn offer(&self, to: NodeId, message: PeerMessage, send_mode: SendMode) -> LaneOutcome {
-        let lanes = self.0.borrow();
-        let (Some(lane), PeerMessage::Replica(_, content)) = (lanes.get(&to), &message) else {
-            return LaneOutcome::UseMain(message);
-        };
-        // Acknowledgements are too many for shard 0, and no timer depends on them.
-        if content.is_urgent() && !content.is_append_response() && lane.is_busy() {
-            return LaneOutcome::UseMain(message);
-        }
-        if lane.push(message, send_mode) { LaneOutcome::Queued } else { LaneOutcome::Dropped }
+impl Lane for Sender {
+    fn push(&self, message: PeerMessage, send_mode: SendMode) -> bool {
+        Sender::push(self, message, send_mode)
     }
 
-    /// Returns the peers whose lanes have long queues.
-    pub(crate) fn congested_peers(&self) -> Vec<NodeId> {
-        self.0.borrow().iter().filter(|(_, lane)| lane.is_congested()).map(|(peer, _)| *peer).collect()
+    fn is_busy(&self) -> bool {
+        Sender::is_busy(self)
     }
-}
 
-/// Keeps a lane in [`Lanes`] until it is dropped.
-struct OpenLane {
-    lanes: Rc<Lanes>,
-    peer: NodeId,
-    sender: Rc<Sender>,
-}
-
-impl OpenLane {
-    fn register(lanes: &Rc<Lanes>, peer: NodeId, queue: SendQueue) -> OpenLane {
-        let sender = Rc::new(Sender::new(queue));
-        lanes.0.borrow_mut().insert(peer, Rc::clone(&sender));
-        OpenLane { lanes: Rc::clone(lanes), peer, sender }
-    }
-}
-
-impl Drop for OpenLane {
-    fn drop(&mut self) {
-        // The next lane to this peer may have been registered already.
-        self.lanes
-            .0
-            .borrow_mut()
-            .retain(|peer, sender| *peer != self.peer || !Rc::ptr_eq(sender, &self.sender));
+    fn is_congested(&self) -> bool {
+        Sender::is_congested(self)
     }
 }
 
@@ -133,13 +87,13 @@ impl Peers {
                 dial::limit_unsent_bytes(stream.socket());
                 let (expiry, framing) = (stream.expiry(), theirs.framing());
                 let sending = self.run_on_shard(index, stream, move |_, hosted, mut stream| {
-                    let queue = SendQueue::charged_to(&hosted.state.config, peer);
-                    let (lane, counters) =
-                        (OpenLane::register(&hosted.lanes, peer, queue), Arc::clone(&hosted.counters.io));
+                    let sender = Rc::new(Sender::new(SendQueue::charged_to(&hosted.state.config, peer)));
+                    let open = OpenLane::register(&hosted.lanes, peer, sender.clone());
+                    let counters = Arc::clone(&hosted.counters.io);
                     Box::pin(async move {
-                        let error =
-                            lane.sender.write_until_error(&mut stream, framing, timeout, &counters).await;
-                        counters.peer_messages_dropped.add(lane.sender.drop_queued_messages() as u64);
+                        let _open = open;
+                        let error = sender.write_until_error(&mut stream, framing, timeout, &counters).await;
+                        counters.peer_messages_dropped.add(sender.drop_queued_messages() as u64);
                         tracing::debug!(peer = peer.0, shard = index, %error, "lane to peer lost");
                     })
                 });
@@ -218,6 +172,7 @@ mod tests {
     use raft::eraftpb::{Entry, Message, MessageType};
 
     use super::*;
+    use crate::shard::peer_routes::{LaneOutcome, Lanes};
 
     const PEER: NodeId = NodeId(2);
 
@@ -233,7 +188,8 @@ mod tests {
         let uses_main =
             |message| matches!(lanes.offer(PEER, message, SendMode::Immediate), LaneOutcome::UseMain(_));
         assert!(uses_main(raft_message(MessageType::MsgAppend, 1)));
-        let lane = OpenLane::register(&lanes, PEER, SendQueue::default());
+        let sender = Rc::new(Sender::new(SendQueue::default()));
+        let lane = OpenLane::register(&lanes, PEER, sender.clone());
         assert!(uses_main(PeerMessage::Node(NodeMessage::LeadershipRequest)));
         assert!(!uses_main(raft_message(MessageType::MsgHeartbeat, 0)));
         assert!(!uses_main(raft_message(
@@ -242,7 +198,7 @@ mod tests {
         )));
         assert!(uses_main(raft_message(MessageType::MsgHeartbeat, 0)));
         assert!(!uses_main(raft_message(MessageType::MsgAppendResponse, 0)));
-        assert_eq!(lane.sender.drop_queued_messages(), 3);
+        assert_eq!(sender.drop_queued_messages(), 3);
         drop(lane);
         assert!(uses_main(raft_message(MessageType::MsgAppend, 1)));
     }

@@ -22,7 +22,7 @@ pub(crate) mod inactivity;
 mod inbound;
 mod inbound_handlers;
 pub(crate) mod kafka;
-pub(crate) mod lanes;
+mod lanes;
 mod outbound;
 mod secret;
 mod security;
@@ -31,6 +31,7 @@ mod stream;
 #[cfg(test)]
 mod testing;
 
+use std::any::Any;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::{Rc, Weak};
@@ -52,6 +53,8 @@ use self::outbound::Outbound;
 use crate::limits;
 use crate::network::ports::ListeningPort;
 use crate::shard::Shard;
+use crate::shard::hosted::HostedNode;
+use crate::shard::peer_routes::MainConnections;
 use crate::shard::task_scope::TaskScope;
 use crate::telemetry::stats::IoCounters;
 pub(crate) use handshake::{ANY_NODE, Admission, Handshake, HandshakeError, hash_identifier};
@@ -236,14 +239,10 @@ impl Peers {
         self.started_at.elapsed().as_millis() as u64
     }
 
-    /// Queues a message for a peer. The message is dropped and counted if the peer is unknown or its queue is
-    /// full.
-    pub(crate) fn send(&self, to: NodeId, message: PeerMessage, send_mode: SendMode) {
-        let queued =
-            self.known.borrow().get(&to).is_some_and(|known| known.outbound.sender.push(message, send_mode));
-        if !queued {
-            self.counters.peer_messages_dropped.add(1);
-        }
+    /// Returns the connections of a node on shard 0, if it has a peer listener.
+    pub(crate) fn of(hosted: &HostedNode) -> Option<Rc<Peers>> {
+        let connections: Rc<dyn Any> = hosted.peers.borrow().clone()?;
+        connections.downcast().ok()
     }
 
     /// Sets the nodes and disks with which the cluster was bootstrapped.
@@ -278,6 +277,16 @@ impl Peers {
         if self.levels.clone().wait_for(|levels| levels.required > theirs.support.max).await.is_err() {
             // The node is stopping, and its connections end with it.
             std::future::pending::<()>().await;
+        }
+    }
+}
+
+impl MainConnections for Peers {
+    fn send(&self, to: NodeId, message: PeerMessage, send_mode: SendMode) {
+        let queued =
+            self.known.borrow().get(&to).is_some_and(|known| known.outbound.sender.push(message, send_mode));
+        if !queued {
+            self.counters.peer_messages_dropped.add(1);
         }
     }
 }

@@ -18,16 +18,17 @@ use chronik_wire::messages::group_records::{
     ConsumerGroupTargetAssignmentMetadataValue,
 };
 
-use super::classic::{ClassicGroup, ClassicMember};
-use super::classic_groups::{ClassicGroups, group_exists};
-use super::consumer;
-use super::consumer_protocol;
-use super::context::Context;
-use super::limits;
-use super::offsets;
-use super::partitions::Partitions;
-use super::record::GroupRecord;
-use super::state::{Member, MemberState, Membership};
+use super::restart_session;
+use super::update::target_assignment_value;
+use crate::groups::classic::{ClassicGroup, ClassicMember};
+use crate::groups::classic_groups::{ClassicGroups, group_exists};
+use crate::groups::consumer_protocol;
+use crate::groups::context::Context;
+use crate::groups::limits;
+use crate::groups::offsets;
+use crate::groups::partitions::Partitions;
+use crate::groups::record::GroupRecord;
+use crate::groups::state::{Member, MemberState, Membership};
 
 /// Prepares a group for a heartbeat from a KIP-848 member, upgrading it if it is a classic group.
 ///
@@ -209,7 +210,7 @@ fn write_upgraded_group(
     let ids: Vec<Arc<str>> = members.iter().map(|(id, _)| id.clone()).collect();
     for (id, member) in members {
         let group = || group.clone();
-        let (target, current) = (consumer::target_assignment_value(&member.assigned), member.to_record());
+        let (target, current) = (target_assignment_value(&member.assigned), member.to_record());
         let value = Some(member.metadata);
         ctx.write(GroupRecord::Member { group: group(), member: id.clone(), value });
         ctx.write(GroupRecord::Target { group: group(), member: id.clone(), value: Some(target) });
@@ -222,7 +223,7 @@ fn write_upgraded_group(
     let value = Some(ConsumerGroupTargetAssignmentMetadataValue { assignment_epoch: epoch });
     ctx.write(GroupRecord::TargetEpoch { group: group.clone(), value });
     for id in ids {
-        consumer::restart_session(ctx, group, &id);
+        restart_session(ctx, group, &id);
     }
 }
 

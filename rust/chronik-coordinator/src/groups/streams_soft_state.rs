@@ -7,10 +7,10 @@ use std::sync::Arc;
 #[derive(Debug, Default)]
 pub(crate) struct StreamsSoftState {
     /// The first member that requested a shutdown of the whole application.
-    pub(super) shutdown_requested_by: Option<Arc<str>>,
+    pub(crate) shutdown_requested_by: Option<Arc<str>>,
     /// Incremented whenever an assignment is sent to a member that has a user endpoint. Members that report
     /// another epoch receive the endpoint information again.
-    pub(super) endpoint_epoch: i32,
+    pub(crate) endpoint_epoch: i32,
     /// When the target assignment was last computed, on the broker clock.
-    pub(super) assigned_at_ms: Option<i64>,
+    pub(crate) assigned_at_ms: Option<i64>,
 }

@@ -8,14 +8,13 @@ use std::collections::BTreeMap;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::NodeId;
 
-use super::check::invalid_value_error;
-use super::topic_key;
 use crate::apply::configs;
 use crate::broker_settings::parse_per_ip_override;
-use crate::command::{ConfigChange, ConfigResource, ConfigRules};
+use crate::command::{ConfigChange, ConfigResource};
+use crate::config_catalogue::{ConfigRules, invalid_value_error, topic_key};
 use crate::group_settings::check_overrides;
 use crate::image::MetaImage;
-use crate::reply::ItemError;
+use crate::item_error::ItemError;
 
 const GZIP_LEVEL_MAX: i64 = 9;
 /// The minimum values for dynamic updates of keys whose static configuration allows lower values.
