@@ -153,14 +153,21 @@ impl Segment {
 
     /// Updates the metadata and the sparse index for the next entry of the file.
     pub(crate) fn record_entry(&mut self, header: &EntryHeader, index_interval_bytes: u32) {
-        debug_assert_eq!((header.index, header.base_offset), (self.next_index, self.end_offset));
+        assert_eq!(
+            (header.index, header.base_offset),
+            (self.next_index, self.end_offset),
+            "entries must be contiguous"
+        );
         self.record_compacted_entry(header, index_interval_bytes);
     }
 
     /// Like [`record_entry`](Self::record_entry), but allows gaps in indexes and offsets, as in a file of a
     /// compacted prefix.
     pub(crate) fn record_compacted_entry(&mut self, header: &EntryHeader, index_interval_bytes: u32) {
-        debug_assert!(header.index >= self.next_index && header.base_offset >= self.end_offset);
+        assert!(
+            header.index >= self.next_index && header.base_offset >= self.end_offset,
+            "entries must ascend"
+        );
         // An entry whose position or deltas exceed 32 bits gets no index point, and lookups scan from the
         // last point. Segment rolling prevents this case.
         if self.index.needs_point_at(self.size_bytes, index_interval_bytes)

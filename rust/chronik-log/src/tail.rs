@@ -36,7 +36,10 @@ impl TailCache {
 
     /// Adds the next entry, and evicts the oldest ones if the budget is exceeded.
     pub(crate) fn push(&mut self, entry: Entry, budget_bytes: usize) {
-        debug_assert!(self.entries.back().is_none_or(|last| last.index.next() == entry.index));
+        assert!(
+            self.entries.back().is_none_or(|last| last.index.next() == entry.index),
+            "cached entries must be contiguous"
+        );
         self.bytes += cached_bytes(&entry);
         // A new partition has one entry, but the first `push_back` would allocate space for four.
         self.entries.reserve_exact(usize::from(self.entries.is_empty()));

@@ -251,6 +251,8 @@ fn a_panic_stops_only_the_affected_replica() {
     );
     world.host(2).close_replica(KEY).unwrap();
     world.open_replica(NodeId(2), KEY, TopicSettings::default());
+    let log_end = world.host(2).replica(KEY).unwrap().log().log_end();
+    assert_eq!(log_end, Offset(1), "the stopped replica has kept its files");
     world.tick_until("the reopened replica caught up", |world| world.view(2).high_watermark == Offset(2));
 }
 

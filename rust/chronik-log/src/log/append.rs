@@ -51,7 +51,7 @@ impl PartitionLog {
         if written.as_ref().is_err_and(LogError::is_transient) && self.last_index() > end_before {
             self.truncate_from(end_before.next())?;
         }
-        written.inspect(|()| self.debug_assert_invariants())
+        written.inspect(|()| self.assert_invariants())
     }
 
     /// Validates `entries` and builds their headers. Offsets continue from the entry before the first one,

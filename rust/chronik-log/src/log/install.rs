@@ -97,7 +97,7 @@ impl PartitionLog {
         self.segments.reset_to_snapshot(state.generation, index, snapshot.next_offset, &mut self.dir)?;
         self.snapshots.remove_all_except(SnapshotMetadata::from(snapshot), &mut self.dir)?;
         self.drop_segments_below_log_start()?;
-        self.debug_assert_invariants();
+        self.assert_invariants();
         Ok(())
     }
 }

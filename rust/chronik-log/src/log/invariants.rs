@@ -4,11 +4,8 @@
 use super::PartitionLog;
 
 impl PartitionLog {
-    /// Asserts the invariants in debug builds. Only the ends of the log are checked, so the cost is constant.
-    pub(super) fn debug_assert_invariants(&self) {
-        if !cfg!(debug_assertions) {
-            return;
-        }
+    /// Asserts the invariants. Only the ends of the log are checked, so the cost is constant.
+    pub(super) fn assert_invariants(&self) {
         let (state, last, dir) = (self.state.get(), self.last_index(), self.dir_name());
         assert!(state.first_index <= last.next(), "{dir} begins after its last index {last}: {state:?}");
         assert!(state.hard.commit <= last, "{dir} is committed past its last index {last}: {state:?}");

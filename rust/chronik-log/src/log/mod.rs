@@ -181,7 +181,7 @@ impl PartitionLog {
     pub fn on_synced(&mut self, done: SyncDone) {
         if done.truncations == self.segments.truncation_count() {
             self.state.advance_synced_through(done.through);
-            self.debug_assert_invariants();
+            self.assert_invariants();
         }
     }
 

@@ -823,7 +823,7 @@ impl Recovery {
         if log.config.fsync && !is_new {
             log.sync_recovered_entries(self.rewrite_from, &self.corrupt_entries)?;
         }
-        log.debug_assert_invariants();
+        log.assert_invariants();
         Ok(log)
     }
 

@@ -121,6 +121,11 @@ impl PartitionLog {
         };
 
         let (count, last_dropped) = (ordinal + 1, closed[ordinal].last_index());
+        assert!(
+            closed[ordinal].end_offset <= not_needed_below,
+            "{} would drop records from offset {not_needed_below} on, which are still needed",
+            self.dir_name()
+        );
         // The job syncs this state before it removes a file. Recovery completes any removal that a crash
         // interrupts.
         self.write_state(LogState { first_index: last_dropped.next(), ..self.state.get() })?;
@@ -130,7 +135,7 @@ impl PartitionLog {
         // Entries of dropped segments must not be served from the cache.
         self.tail.drop_before(last_dropped.next());
         self.remove_compacted_files_below_start()?;
-        self.debug_assert_invariants();
+        self.assert_invariants();
         Ok(count)
     }
 

@@ -43,7 +43,7 @@ impl PartitionLog {
         if !is_injected(Mutant::TermsNotTruncated) {
             self.terms.truncate_from(index);
         }
-        self.debug_assert_invariants();
+        self.assert_invariants();
         Ok(())
     }
 }

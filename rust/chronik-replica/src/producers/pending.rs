@@ -13,7 +13,7 @@ use chronik_wire::types::Offset;
 use super::check::check_batch;
 use super::{
     AcceptedBatch, AppliedProducers, BatchDecision, MarkerDecision, ProducerBatch, ProducerStatus,
-    TransactionMarker, check_marker,
+    TransactionMarker, check_marker, next_sequence,
 };
 
 /// A batch or marker in flight, and its producer's status once it is applied.
@@ -138,11 +138,30 @@ impl PendingProducers {
         let before = self
             .projected_status(applied, batch.producer)
             .unwrap_or_else(|| ProducerStatus::new(batch.epoch));
+        self.assert_continues(applied, batch, before);
         let status_after = before.after_batch(batch, base_offset);
         let accepted = batch.sequences.map(|sequences| AcceptedBatch { sequences, base_offset });
         let opens_transaction =
             before.transaction_start.is_none() && status_after.transaction_start.is_some();
         self.push(batch.producer, PendingEntry { index, status_after, accepted, opens_transaction });
+    }
+
+    /// Asserts that a batch neither repeats nor skips records of its producer, before the batch reaches the log.
+    fn assert_continues(&self, applied: &AppliedProducers, batch: &ProducerBatch, before: ProducerStatus) {
+        assert!(batch.epoch >= before.epoch, "{batch:?} is fenced by epoch {}", before.epoch);
+        let previous = match self.pending_entries(batch.producer).and_then(VecDeque::back) {
+            Some(newest) => newest.accepted,
+            None => applied.recent_batches(batch.producer).last().copied(),
+        };
+        if let Some((previous, sequences)) =
+            previous.filter(|_| batch.epoch == before.epoch).zip(batch.sequences)
+        {
+            assert_eq!(
+                sequences.first,
+                next_sequence(previous.sequences.last),
+                "{batch:?} is out of sequence"
+            );
+        }
     }
 
     /// Records a proposed marker.
@@ -246,6 +265,19 @@ mod tests {
         );
         pending.clear();
         assert_eq!(pending.check_batch(&applied, &batch(0, 4)), Ok(()));
+    }
+
+    #[test]
+    fn a_batch_that_repeats_or_skips_records_is_never_proposed() {
+        let is_proposed = |next: ProducerBatch| {
+            let mut applied = AppliedProducers::default();
+            let mut pending = PendingProducers::default();
+            apply(&mut applied, &batch(1, 0), 0, 2);
+            pending.push_batch(&applied, &batch(1, 2), Offset(2), Index(3));
+            std::panic::catch_unwind(move || pending.push_batch(&applied, &next, Offset(4), Index(4))).is_ok()
+        };
+        assert!(is_proposed(batch(1, 4)) && is_proposed(batch(2, 0)));
+        assert!(![batch(1, 2), batch(1, 6), batch(0, 4)].into_iter().any(is_proposed));
     }
 
     #[test]

@@ -286,11 +286,11 @@ impl Replica {
     /// Reacts to a new applied index: releases the reads that waited for it, wakes long polls if the readable
     /// offsets changed, and announces a leader that has just applied the first entry of its term.
     fn after_apply(&mut self, before: VisibleState, shared: &mut Shared) {
-        self.debug_assert_invariants();
+        self.assert_invariants();
         self.producer_memory.set(self.state.producer_bytes());
         let after = self.visible_state();
-        debug_assert!(after.high_watermark >= before.high_watermark, "the high watermark must not decrease");
-        debug_assert!(after.log_start >= before.log_start, "the log start offset must not decrease");
+        assert!(after.high_watermark >= before.high_watermark, "the high watermark must not decrease");
+        assert!(after.log_start >= before.log_start, "the log start offset must not decrease");
         self.read_index.on_applied(&self.member, &shared.env);
         if (before.high_watermark, before.log_start) != (after.high_watermark, after.log_start) {
             shared.env.board.wake_watches(self.key());

@@ -1,15 +1,15 @@
 //! The relations between a replica's indexes, offsets and terms, which hold after every turn and every applied batch
-//! of entries. Unlike the simulator's auditor, this check also runs in tests with real threads and disks.
+//! of entries. They are asserted in every build. The host catches the panic of a violation and stops only that
+//! replica, which keeps its files.
 
 use chronik_mutants::{Mutant, is_injected};
 
 use super::Replica;
 
 impl Replica {
-    /// Asserts the invariants in debug builds. A stopped replica is exempt, because it may have stopped in the middle
-    /// of a change.
-    pub(super) fn debug_assert_invariants(&self) {
-        if !cfg!(debug_assertions) || self.member.is_stopped() {
+    /// Asserts the invariants. A stopped replica is exempt, because it may have stopped in the middle of a change.
+    pub(super) fn assert_invariants(&self) {
+        if self.member.is_stopped() {
             return;
         }
         let (member, log) = (&self.member, self.log());

@@ -264,6 +264,9 @@ impl Replica {
     }
 
     pub(super) fn propose_control(&mut self, control: Control, env: &Environment, queues: &mut WorkQueues) {
+        if let Control::LogStart(to) = control {
+            assert!(to <= self.high_watermark, "a deletion up to offset {to} includes uncommitted records");
+        }
         if is_injected(Mutant::LogStartMovedAlone) && matches!(control, Control::LogStart(_)) {
             let _ = self.apply_control(control.encode(), env, queues);
             return;

@@ -114,7 +114,7 @@ impl PendingReadies {
         if is_injected(Mutant::WrittenCountsAsPersisted) {
             needs_sync = false;
         }
-        debug_assert!(
+        assert!(
             self.unsynced.back().is_none_or(|previous| previous.number < number),
             "Ready {number} was written out of order"
         );
@@ -200,7 +200,7 @@ pub(super) fn write_entries_and_state(
     if !ready.entries().is_empty() {
         let entries: Vec<_> = ready.entries().iter().map(entry::to_log_entry).collect();
         let truncates = entries.first().is_some_and(|first| first.index <= member.log().last_index());
-        debug_assert!(entries[0].index > member.applied_index(), "an applied entry must not be replaced");
+        assert!(entries[0].index > member.applied_index(), "an applied entry must not be replaced");
         let applied = member.applied_index();
         member.log_mut().set_applied(applied);
         member.log_mut().append(&entries)?;
@@ -244,8 +244,8 @@ fn write_hard_state(log: &mut PartitionLog, mut state: HardState) -> Result<(), 
         state.vote = raft::INVALID_ID;
     }
     let written = log.hard_state();
-    debug_assert!(state.term >= written.term, "the term must not decrease: {written:?} to {state:?}");
-    debug_assert!(
+    assert!(state.term >= written.term, "the term must not decrease: {written:?} to {state:?}");
+    assert!(
         state.term > written.term || [raft::INVALID_ID, state.vote].contains(&written.vote),
         "a vote must not change within its term: {written:?} to {state:?}"
     );

@@ -539,7 +539,7 @@ fn complete_read(
 ) {
     match &outcome {
         Ok(pass) => {
-            debug_assert!(
+            assert!(
                 pass.index <= member.applied_index()
                     || is_injected(Mutant::ApplyNotAwaited)
                     || is_injected(Mutant::CommittedNotApplied),

@@ -54,7 +54,7 @@ impl Replica {
             self.announce_isr(shared);
         }
         self.review_hibernation(&shared.env, &mut shared.queues);
-        self.debug_assert_invariants();
+        self.assert_invariants();
     }
 
     /// Advances the timers of an awake replica by one tick.

@@ -241,8 +241,8 @@ impl RaftMember {
     }
 
     pub(super) fn set_applied(&mut self, index: Index, term: Term) {
-        debug_assert!(index >= self.applied, "applied index {} must not decrease to {index}", self.applied);
-        debug_assert!(term >= self.applied_term, "entry {index} has a lower term than its predecessor");
+        assert!(index >= self.applied, "applied index {} must not decrease to {index}", self.applied);
+        assert!(term >= self.applied_term, "entry {index} has a lower term than its predecessor");
         (self.applied, self.applied_term) = (index, term);
     }
 
