@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 
 use chronik_node::config_catalogue;
-use chronik_node::config_catalogue::{did_you_mean, nearest_among};
+use chronik_node::config_catalogue::{did_you_mean, misspelt_among, nearest_among};
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
@@ -42,8 +42,7 @@ pub(crate) struct PeerTable {
 pub(crate) struct ConfigFile {
     /// The values of the keys in the catalogue. A list is joined with commas.
     pub(crate) values: BTreeMap<&'static str, FileValue>,
-    /// The values of keys in a variant spelling, such as `node-id` or `nodeId`, by their canonical key. An
-    /// entry in `values` takes precedence.
+    /// The values of keys in a variant spelling, such as `node-id` or `nodeId`, by their canonical key.
     pub(crate) variant_spellings: BTreeMap<&'static str, FileValue>,
     /// The members of the cluster.
     pub(crate) peers: Vec<PeerTable>,
@@ -56,8 +55,8 @@ pub(crate) struct ConfigFile {
 }
 
 impl ConfigFile {
-    /// Parses `text`. `name` is the file name to use in messages. Syntax errors, duplicate keys and misplaced
-    /// security settings are recorded as errors, and other unknown keys as warnings.
+    /// Parses `text`. `name` is the file name to use in messages. Syntax errors and keys that are duplicate,
+    /// misspelt or misplaced are recorded as errors, and other unknown keys as warnings.
     pub(crate) fn parse(name: &str, text: &str, findings: &mut Findings) -> ConfigFile {
         let (table, errors) = DeTable::parse_recoverable(text);
         if is_properties_file(name, text, !errors.is_empty()) {
@@ -81,9 +80,9 @@ impl ConfigFile {
         }
         for (key, variant) in &file.variant_spellings {
             if let Some(canonical) = file.values.get(key) {
-                findings.warn(
+                findings.error(
                     &variant.location,
-                    format!("ignored because {key} is set at {}; keep only one", canonical.location),
+                    format!("{key} is already set at {}; keep only one", canonical.location),
                 );
             }
         }
@@ -195,6 +194,7 @@ impl TomlReader<'_> {
                 if let Some(name) = misplaced::find_security_setting(&path, &text) {
                     let location = self.location(key.span().start);
                     findings.warnings.retain(|warning| warning.location != location);
+                    findings.errors.retain(|error| error.location != location);
                     findings.error(
                         location,
                         format!("{name} is a security setting; move it to the [config] table"),
@@ -241,15 +241,8 @@ impl TomlReader<'_> {
             let misplaced = self.find_kafka_settings(key.clone(), location.clone(), value);
             if !misplaced.is_empty() {
                 for (name, location) in misplaced {
-                    let text = format!("{name} is a Kafka setting; move it to the [config] table");
-                    // `log` is also one of the server's own keys, so `log.retention.hours` gives it an
-                    // invalid value, which is an error. Other misplaced names only cause a warning, so that
-                    // existing files still start a node.
-                    if known.is_some() {
-                        findings.error(location, text)
-                    } else {
-                        findings.warn(location, text)
-                    }
+                    findings
+                        .error(location, format!("{name} is a Kafka setting; move it to the [config] table"));
                 }
                 return;
             }
@@ -265,7 +258,7 @@ impl TomlReader<'_> {
                 file.variant_spellings.insert(known, FileValue { text, location });
             } else {
                 let all = catalogue::keys().chain(["peers", "cluster", "config", "bind", "advertise"]);
-                findings.warn(location, unknown_key_message(&key, all));
+                report_unknown_key(&key, all, location, findings);
             }
             return;
         };
@@ -301,7 +294,7 @@ impl TomlReader<'_> {
                 (Some(known), None) if known == key => {
                     findings.error(location, format!("{known} of a peer must be a single value"));
                 }
-                _ => findings.warn(location, unknown_peer_key_message(key)),
+                _ => report_unknown_peer_key(key, location, findings),
             }
         }
         file.peers.push(peer_table);
@@ -374,21 +367,32 @@ fn find_key_in_any_spelling(
     known.find(|known| normalize(known) == normalize(key))
 }
 
-fn unknown_peer_key_message(key: &str) -> String {
+fn report_unknown_peer_key(key: &str, location: String, findings: &mut Findings) {
     if find_key_in_any_spelling(key, catalogue::keys()).is_some() {
-        format!(
-            "{key} is ignored because keys after [[peers]] belong to that peer; move it above the first \
-             table"
-        )
+        findings.error(
+            location,
+            format!("{key} follows [[peers]] and belongs to that peer; move it above the first table"),
+        );
     } else if ["host", "hostname", "address", "port"].contains(&key) {
-        format!("unknown key {key:?} is ignored; use addr = \"host:port\"")
+        findings.warn(location, format!("unknown key {key:?} is ignored; use addr = \"host:port\""));
     } else {
-        unknown_key_message(key, PEER_KEYS.iter().copied())
+        report_unknown_key(key, PEER_KEYS.iter().copied(), location, findings);
     }
 }
 
-fn unknown_key_message<'a>(key: &str, known: impl IntoIterator<Item = &'a str>) -> String {
-    format!("unknown key {key:?} is ignored{}", did_you_mean(nearest_among(key, known)))
+/// A misspelling is an error, because ignoring it would leave the setting at its default.
+fn report_unknown_key<'a>(
+    key: &str,
+    known: impl Iterator<Item = &'a str>,
+    location: String,
+    findings: &mut Findings,
+) {
+    let known: Vec<&str> = known.collect();
+    let suggestion = did_you_mean(nearest_among(key, known.iter().copied()));
+    match misspelt_among(key, known) {
+        Some(_) => findings.error(location, format!("unknown key {key:?}{suggestion}")),
+        None => findings.warn(location, format!("unknown key {key:?} is ignored{suggestion}")),
+    }
 }
 
 fn first_line(text: &str) -> &str {
@@ -460,18 +464,18 @@ mod tests {
     }
 
     #[test]
-    fn unknown_keys_cause_warnings_that_suggest_the_nearest_name() {
-        let (_, findings) = read("nod_id = 1\n\n[[peers]]\nid = 1\nraft_prt = 5001\n[zebra]\nx = 1\n");
-        let texts: Vec<String> = findings.warnings.iter().map(ToString::to_string).collect();
+    fn misspelt_and_misplaced_keys_are_errors_and_other_unknown_keys_are_warnings() {
+        let (_, findings) = read("nod_id = 1\n\n[[peers]]\ndata_dir = 1\nraft_prt = 5001\n[zebra]\nx = 1\n");
+        let texts = |found: &[Finding]| found.iter().map(ToString::to_string).collect::<Vec<_>>();
         assert_eq!(
-            texts,
+            texts(&findings.errors),
             [
-                "node.toml:1: unknown key \"nod_id\" is ignored; did you mean \"node_id\"?",
-                "node.toml:5: unknown key \"raft_prt\" is ignored; did you mean \"raft_port\"?",
-                "node.toml:6: unknown key \"zebra\" is ignored",
+                "node.toml:1: unknown key \"nod_id\"; did you mean \"node_id\"?",
+                "node.toml:4: data_dir follows [[peers]] and belongs to that peer; move it above the first table",
+                "node.toml:5: unknown key \"raft_prt\"; did you mean \"raft_port\"?",
             ]
         );
-        assert!(findings.errors.is_empty());
+        assert_eq!(texts(&findings.warnings), ["node.toml:6: unknown key \"zebra\" is ignored"]);
     }
 
     #[test]
@@ -497,10 +501,10 @@ mod tests {
         let misplaced = |line: u32, name: &str| {
             format!("node.toml:{line}: {name} is a Kafka setting; move it to the [config] table")
         };
-        assert_eq!(texts(&findings.errors), [misplaced(1, "log.retention.hours")]);
-        let mut warnings = texts(&findings.warnings);
-        warnings.sort_unstable();
-        assert_eq!(warnings, [misplaced(2, "num.partitions"), misplaced(4, "auto.create.topics.enable")]);
+        let mut errors = texts(&findings.errors);
+        errors.sort_unstable();
+        let expected = [(1, "log.retention.hours"), (2, "num.partitions"), (4, "auto.create.topics.enable")];
+        assert_eq!(errors, expected.map(|(line, name)| misplaced(line, name)));
     }
 
     #[test]

@@ -36,7 +36,7 @@ pub use key::{
     ConfigEffect, ConfigKey, ConfigKind, ConfigOwner, ConfigScope, ConflictRule, ServerNames, ValueRule,
 };
 pub use listener_prefix::SettingName;
-pub use nearest::{did_you_mean, nearest_among};
+pub use nearest::{did_you_mean, misspelt_among, nearest_among};
 pub use offset_reset::AutoOffsetReset;
 pub use security::{displayable_name, is_security_critical};
 pub(crate) use topic_keys::{Synonym, UnitConversion, spellings, synonyms};

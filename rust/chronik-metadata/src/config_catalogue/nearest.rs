@@ -8,7 +8,20 @@ const EDIT_DISTANCE_MAX: usize = 4;
 /// Returns the name with the smallest edit distance to `name`, or `None` if no name is close enough for
 /// `name` to be a typo of it.
 pub fn nearest_among<'a>(name: &str, names: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
-    let max_distance = (name.len() / 3).clamp(1, EDIT_DISTANCE_MAX);
+    nearest_within(name.len() / 3, name, names)
+}
+
+/// Like [`nearest_among`], but only for a name that is so close that it is hardly meant as another name.
+pub fn misspelt_among<'a>(name: &str, names: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
+    nearest_within(name.len() / 5, name, names)
+}
+
+fn nearest_within<'a>(
+    max_distance: usize,
+    name: &str,
+    names: impl IntoIterator<Item = &'a str>,
+) -> Option<&'a str> {
+    let max_distance = max_distance.clamp(1, EDIT_DISTANCE_MAX);
     names
         .into_iter()
         .filter(|known| known.len().abs_diff(name.len()) <= max_distance)

@@ -1,6 +1,7 @@
 //! Translates the variables of Kafka's container images into broker settings, for servers and for test clusters.
 //!
 //! Kafka ignores a name that it does not know, so such configurations contain many. They are reported and left out.
+//! A misspelling of a known name is an error, because the setting would keep its default, such as a retention of 7 days.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -8,7 +9,7 @@ use std::path::Path;
 use chronik_broker::security::SecurityProtocol;
 use chronik_node::config_catalogue::{
     ConfigEffect, SettingName, broker_key, broker_keys, broker_synonyms, displayable_name,
-    is_security_critical, nearest_among, server_keys, topic_keys,
+    is_security_critical, misspelt_among, nearest_among, server_keys, topic_keys,
 };
 
 use super::jaas;
@@ -206,6 +207,7 @@ fn report_unknown(name: &str, entry: &Sourced<String>, findings: &mut Findings) 
         return findings.error(location, text);
     }
     let has_secret = broker_keys().iter().any(|key| key.sensitive && name.contains(key.name));
+    let is_misspelt = misspelt_among(name, broker_keys().iter().map(|key| key.name)).is_some();
     match &entry.source {
         Source::KafkaVariable(variable) if is_broker_security_variable(variable, &entry.value) => findings.error(
             location,
@@ -216,6 +218,9 @@ fn report_unknown(name: &str, entry: &Sourced<String>, findings: &mut Findings) 
         ),
         Source::KafkaVariable(variable) => {
             let reason = variables::why_without_effect(variable).unwrap_or_default();
+            if is_misspelt {
+                return findings.error(location, format!("unknown setting; {reason}"));
+            }
             findings.warn(location, format!("this variable has no effect in chronik; {reason}"));
         }
         // A line that has lost its separator or continuation is parsed as a name, and may contain a key or a password.
@@ -224,6 +229,9 @@ fn report_unknown(name: &str, entry: &Sourced<String>, findings: &mut Findings) 
         }
         _ => {
             let reason = variables::why_unknown(name, str::to_owned);
+            if is_misspelt {
+                return findings.error(location, format!("unknown setting {name}; {reason}"));
+            }
             findings.warn(location, format!("{name} has no effect in chronik; {reason}"));
         }
     }

@@ -1,10 +1,8 @@
 //! Merges the broker settings under their Kafka names. In order of precedence, they come from `--set name=value`,
 //! the `[config]` table, and Kafka's own configuration (see `kafka_sources`).
 //!
-//! Some Kafka names are aliases of the server's *native* settings (its own flags, variables and keys). If
-//! both are set and disagree, [`KafkaConfig::resolve_with_alias`] records an error, and
-//! [`KafkaConfig::remove_conflicting`] drops the Kafka name with a warning. A value from Kafka's own configuration is
-//! never a conflict: the native setting overrides it.
+//! Some Kafka names are aliases of the server's *native* settings (its own flags, variables and keys). If both are set
+//! and disagree, [`report_conflict`] applies the one rule for that.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -64,7 +62,7 @@ impl KafkaConfig {
         KafkaConfig(config)
     }
 
-    /// Resolves a setting that has both a native name and a Kafka alias. Records an error if the two have
+    /// Resolves a setting that has both a native name and a Kafka alias. Reports a conflict if the two have
     /// different values.
     pub(super) fn resolve_with_alias<T: PartialEq + Display>(
         &mut self,
@@ -99,24 +97,14 @@ impl KafkaConfig {
         parse: impl Fn(&str) -> Result<T, String>,
         findings: &mut Findings,
     ) -> Option<Sourced<T>> {
-        match (native, self.parse_value(kafka_name, parse)) {
-            (Some(native), Some(kafka)) if native.value != kafka.value && kafka.source.is_kafka() => {
-                let cause = format!("{} sets it to {}", native.source, native.value);
-                self.remove_conflicting(&[kafka_name], |_| false, &cause, findings);
-                Some(native)
-            }
-            (Some(native), Some(kafka)) if native.value != kafka.value => {
-                findings.error(
-                    kafka.source.to_string(),
-                    format!(
-                        "{kafka_name} is {}, but {} sets it to {}; keep only one",
-                        kafka.value, native.source, native.value
-                    ),
-                );
-                None
-            }
-            (native, kafka) => native.or(kafka),
+        let kafka = self.parse_value(kafka_name, parse);
+        if let Some((native, _)) =
+            native.as_ref().zip(kafka.as_ref()).filter(|(one, other)| one.value != other.value)
+        {
+            let cause = format!("{} sets it to {}", native.source, native.value);
+            self.remove_conflicting(&[kafka_name], |_| false, &cause, findings);
         }
+        native.or(kafka)
     }
 
     /// Parses the value of a Kafka setting. Returns `None` if it is unset, `-1` or invalid.
@@ -130,8 +118,8 @@ impl KafkaConfig {
         parse(&kafka.value).ok().map(|value| Sourced { value, source: kafka.source.clone() })
     }
 
-    /// Removes each of the settings in `names` whose value differs from the effective one, and records a
-    /// warning with `cause`.
+    /// Removes each of the settings in `names` whose value differs from the effective one, and reports the
+    /// conflict with `cause`.
     pub(super) fn remove_conflicting(
         &mut self,
         names: &[&str],
@@ -142,7 +130,7 @@ impl KafkaConfig {
         self.0.retain(|name, entry| {
             let is_ignored = names.contains(&name.as_str()) && !matches_effective(&entry.value);
             if is_ignored {
-                findings.warn(entry.source.to_string(), format!("{name} is ignored: {cause}"));
+                report_conflict(name, &entry.source, cause, findings);
             }
             !is_ignored
         });
@@ -176,6 +164,21 @@ impl KafkaConfig {
     pub(super) fn into_map(mut self) -> BrokerSettings {
         self.0.retain(|name, _| !is_zookeeper_setting(name));
         self.0
+    }
+}
+
+/// Reports that the Kafka setting `name` disagrees with a native setting.
+///
+/// Kafka's own configuration has the lowest precedence, so the native setting overrides it. Within chronik's own
+/// configuration, nothing shows which of the two the operator means, so that is an error.
+pub(super) fn report_conflict(name: &str, source: &Source, cause: &str, findings: &mut Findings) {
+    if source.is_kafka() {
+        findings.warn(source.to_string(), format!("{name} is overridden: {cause}"));
+    } else {
+        findings.error(
+            source.to_string(),
+            format!("{name} conflicts with another setting: {cause}; keep only one"),
+        );
     }
 }
 

@@ -8,7 +8,7 @@ use std::net::Ipv6Addr;
 
 use chronik_node::address::{HostPort, is_loopback, listen_host};
 
-use super::kafka_config::KafkaConfig;
+use super::kafka_config::{KafkaConfig, report_conflict};
 use super::kraft;
 use super::membership::Membership;
 use super::peer::default_raft_address;
@@ -177,9 +177,9 @@ fn follow_overridden_listener(
     Some(advertised)
 }
 
-/// Returns the address from the server's own setting (`native`) or from its Kafka equivalent, and records an
-/// error if both are set. `port_source` is the source of the server's own port setting, which also conflicts.
-/// In Kafka's own configuration there is no conflict: the server's settings override the parts that they name.
+/// Returns the address from the server's own setting (`native`) or from its Kafka equivalent, and reports a
+/// conflict if both are set. `port_source` is the source of the server's own port setting, which also conflicts.
+/// The server's settings override only the parts that they name.
 fn native_or_kafka_address(
     native: Option<SourcedAddress>,
     from_kafka_config: Option<SourcedAddress>,
@@ -191,12 +191,7 @@ fn native_or_kafka_address(
     let (Some(native_source), Some(kafka)) = (native_source, &from_kafka_config) else {
         return native.or(from_kafka_config);
     };
-    let location = kafka.source.to_string();
-    if kafka.source.is_kafka() {
-        findings.warn(location, format!("{native_source} overrides the first address of {kafka_name}"));
-    } else {
-        findings.error(location, format!("{kafka_name} conflicts with {native_source}; keep only one"));
-    }
+    report_conflict(kafka_name, &kafka.source, &format!("{native_source} sets its first address"), findings);
     let with_kafka_port = |Sourced { value: (host, port), source }: SourcedAddress| Sourced {
         value: (host, port.or(kafka.value.1)),
         source,

@@ -21,7 +21,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use chronik_node::address::HostPort;
-use chronik_node::config_catalogue::{nearest_among, server_keys};
+use chronik_node::config_catalogue::{misspelt_among, nearest_among, server_keys};
 use chronik_node::{AutoReadmit, DirectoryContents, Durability};
 
 use crate::catalogue::{self, CONFIG, KAFKA_VARIABLES, LOG, RACK};
@@ -163,8 +163,7 @@ impl Settings {
         let log_filter = layers.get(&LOG, findings).unwrap_or_else(|| Sourced::default_of(&LOG));
         let (membership, listeners, replication) = (membership?, listeners?, replication?);
         let is_own_id = |id: &str| id == "-1" || id == membership.node_id.value.to_string();
-        let id_cause =
-            format!("this is node {}; set node_id, CHRONIK_NODE_ID or --node-id", membership.node_id.value);
+        let id_cause = format!("{} sets it to {}", membership.node_id.source, membership.node_id.value);
         kafka_config.remove_conflicting(&kraft::NODE_ID_KEYS, is_own_id, &id_cause, findings);
         if let Some(rack) = &rack {
             let rack_cause = format!("{} sets it to {}", rack.source, rack.value);
@@ -175,10 +174,7 @@ impl Settings {
                 findings,
             );
         }
-        let data_dir_cause = format!(
-            "the data is in {}; a node has a single data directory, set by data_dir",
-            data_dir.display()
-        );
+        let data_dir_cause = format!("{source} sets the data directory to {}", data_dir.display());
         let is_first =
             |list: &str| split_list(list).next().is_some_and(|dir| layers.expand_home(dir) == *data_dir);
         if let Some(list) = kafka_config
@@ -250,8 +246,8 @@ pub fn config_path(
     Some(Sourced { value: layers.expand_home(&path.value), source: path.source })
 }
 
-/// Checks the `CHRONIK_*` variables. An unknown variable causes a warning, or an error if it looks like a security
-/// setting.
+/// Checks the `CHRONIK_*` variables. An unknown variable causes a warning, or an error if it is misspelt or looks
+/// like a security setting.
 fn check_environment(environment: &BTreeMap<String, String>, findings: &mut Findings) {
     for (name, value) in environment.iter().filter(|(name, _)| name.starts_with(VARIABLE_PREFIX)) {
         if env::is_kubernetes_service_link(value) {
@@ -273,6 +269,9 @@ fn check_environment(environment: &BTreeMap<String, String>, findings: &mut Find
                     format!("unknown variable; set {setting} in the [config] table or with --set"),
                 );
             }
+            None if let Some(meant) = misspelt_variable(name) => {
+                findings.error(name, format!("unknown variable; did you mean {VARIABLE_PREFIX}{meant}?"));
+            }
             None => {
                 let text = match suggest_variables(name).as_slice() {
                     [] => "unknown variable is ignored".to_owned(),
@@ -284,6 +283,12 @@ fn check_environment(environment: &BTreeMap<String, String>, findings: &mut Find
             }
         }
     }
+}
+
+/// Returns the variable of which `name` is a misspelling, without the prefix, which does not count in the comparison.
+fn misspelt_variable(name: &str) -> Option<&'static str> {
+    let known = catalogue::variables().filter_map(|known| known.strip_prefix(VARIABLE_PREFIX));
+    misspelt_among(name.trim_prefix(VARIABLE_PREFIX), known)
 }
 
 /// Returns the supported variables whose names are most similar to the unknown `name`. The common prefix is

@@ -427,8 +427,10 @@ fn segment_and_fetch_settings_accept_kafka_names_and_reject_conflicts() {
     assert_eq!(settings.kafka_config["chronik.fetch.follower.max.wait.ms"].value, "70");
     assert_eq!(
         resolve_errors(&[("--set", by_kafka)], &[("CHRONIK_FETCH_FROM_FOLLOWERS", "true")], ""),
-        ["--set: chronik.fetch.from.followers is false, but CHRONIK_FETCH_FROM_FOLLOWERS sets it to true; \
-          keep only one"]
+        [
+            "--set: chronik.fetch.from.followers conflicts with another setting: CHRONIK_FETCH_FROM_FOLLOWERS sets it \
+             to true; keep only one"
+        ]
     );
 }
 
@@ -496,7 +498,6 @@ fn invalid_or_colliding_metrics_port_is_an_error() {
 fn unknown_variables_cause_warnings() {
     let env = [
         ("CHRONIK_WAL_PROFILE", "high"),
-        ("CHRONIK_NODEID", "3"),
         ("CHRONIK_CONFIG", "node.toml"),
         ("CHRONIK_PEERS", "a:1:2"),
         ("CHRONIK_ZEBRA", "x"),
@@ -509,12 +510,13 @@ fn unknown_variables_cause_warnings() {
         warnings,
         [
             "CHRONIK_CONFIG: unknown variable is ignored; did you mean CHRONIK_CLUSTER_CONFIG?",
-            "CHRONIK_NODEID: unknown variable is ignored; did you mean CHRONIK_NODE_ID?",
             "CHRONIK_PEERS: unknown variable is ignored; did you mean CHRONIK_CLUSTER_PEERS or CHRONIK_RAFT_PEERS?",
             "CHRONIK_WAL_PROFILE: unknown variable is ignored",
             "CHRONIK_ZEBRA: unknown variable is ignored",
         ]
     );
+    let misspelt = resolve_errors(&[], &[("CHRONIK_NODEID", "2")], "");
+    assert_eq!(misspelt, ["CHRONIK_NODEID: unknown variable; did you mean CHRONIK_NODE_ID?"]);
 }
 
 #[test]
@@ -648,12 +650,13 @@ fn variant_key_spellings_are_accepted_and_the_canonical_spelling_wins() {
 
 #[test]
 fn keys_after_the_last_peer_and_pasted_characters_get_specific_messages() {
-    let after_peers = resolve_warnings(&[], &(node_config_toml(1) + "data_dir = \"/srv\"\nhost = \"a\"\n"));
+    let after_peers = resolve_errors(&[], &[], &(node_config_toml(1) + "data_dir = \"/srv\"\n"));
     assert!(
-        after_peers[0].ends_with("belong to that peer; move it above the first table"),
+        after_peers[0].ends_with("belongs to that peer; move it above the first table"),
         "{after_peers:?}"
     );
-    assert!(after_peers[1].ends_with("use addr = \"host:port\""), "{after_peers:?}");
+    let host = resolve_warnings(&[], &(node_config_toml(1) + "host = \"a\"\n"));
+    assert!(host[0].ends_with("use addr = \"host:port\""), "{host:?}");
     for (file, cause) in
         [("rack =\u{a0}\"a\"", "non-breaking or zero-width space"), ("rack = “a”", "typographic quotes")]
     {
@@ -663,24 +666,19 @@ fn keys_after_the_last_peer_and_pasted_characters_get_specific_messages() {
 }
 
 #[test]
-fn kafka_log_dirs_rack_and_node_id_are_applied_or_reported_as_ignored() {
+fn kafka_log_dirs_rack_and_node_id_are_applied_unless_they_conflict() {
     let file = "[config]\nlog.dirs = \"/srv/kafka\"\nbroker.rack = \"r\"\nnode.id = 7\n";
     let settings = resolve_valid(&[], &[], file);
     assert_eq!(settings.data_dir.value, Path::new("/srv/kafka"));
     assert_eq!((settings.rack.unwrap().value.as_str(), settings.node_id.value), ("r", 7));
-    let settings = resolve_valid(&[("--node-id", "1")], &[], file);
-    assert!(
-        !settings.kafka_config.contains_key("node.id"),
-        "an ignored setting must not be listed as effective"
-    );
     let own = [("--data-dir", "/srv/own"), ("--rack", "own"), ("--node-id", "1")];
     assert_eq!(
-        resolve_warnings(&own, file),
+        resolve_errors(&own, &[], file),
         [
-            "node.toml:4: node.id is ignored: this is node 1; set node_id, CHRONIK_NODE_ID or --node-id",
-            "node.toml:3: broker.rack is ignored: --rack sets it to own",
-            "node.toml:2: log.dirs is ignored: the data is in /srv/own; a node has a single data \
-             directory, set by data_dir",
+            "node.toml:4: node.id conflicts with another setting: --node-id sets it to 1; keep only one",
+            "node.toml:3: broker.rack conflicts with another setting: --rack sets it to own; keep only one",
+            "node.toml:2: log.dirs conflicts with another setting: --data-dir sets the data directory to /srv/own; \
+             keep only one",
         ]
     );
 }
@@ -691,9 +689,7 @@ fn an_empty_data_directory_is_rejected_while_the_default_one_has_data() {
     for file in [file("data-dir = \"/srv\"\n", ""), file("", "[config]\nlog.dirs = \"/srv\"\n")] {
         let errors = resolve_errors(&[], &[], &file);
         assert!(errors[0].contains("/srv has no data, but the default directory ./data"), "{errors:?}");
-        for path in ["./data/node-3", "/srv"] {
-            assert_eq!(resolve_valid(&[("--data-dir", path)], &[], &file).data_dir.value, Path::new(path));
-        }
+        assert_eq!(resolve_valid(&[("--data-dir", "/srv")], &[], &file).data_dir.value, Path::new("/srv"));
     }
     let data_dir = |line: &str| resolve_valid(&[], &[], &file(line, "")).data_dir.value;
     assert_eq!(data_dir("data-dir = \"/moved\"\n"), Path::new("/moved"));

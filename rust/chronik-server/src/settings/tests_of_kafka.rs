@@ -129,7 +129,7 @@ fn a_configuration_that_would_split_the_cluster_is_rejected_until_the_nodes_are_
         ("node.id=4\ncontroller.quorum.voters=1@a:9093".to_owned(), "node 4 is not a voter"),
         ("controller.quorum.voters=1@a:9093,2@b:9093".to_owned(), "this node has no id"),
         ("node.id=1\ncontroller.quorum.voters=a:9093".to_owned(), "is not a voter; expected ID@HOST:PORT"),
-        ("process.roles=broker\ncontroller.quorum.voter=1@a:9093".to_owned(), "process.roles is rejected"),
+        ("process.roles=broker\ncontroller.voters=1@a:9093".to_owned(), "process.roles is rejected"),
         (
             format!("{controller}controller.quorum.bootstrap.servers=127.0.0.1:9093")
                 .replace("C://", "C://127.0.0.2"),
@@ -185,14 +185,14 @@ fn variables_override_the_file_and_own_settings_override_both() {
 
 #[test]
 fn each_setting_is_applied_reported_or_rejected() {
-    let file = "num.io.threads=8\nconfluent.tier.enable=true\nlog.retention.hour=1\n\
+    let file = "num.io.threads=8\nconfluent.tier.enable=true\nlog.segment.ms=1\n\
         unclean.leader.election.enable=true\nc2VjcmV0+tiger\ndefault.replication.factor=3\nbroker.rack=";
     let kubernetes =
         "KAFKA_PORT=tcp://10.0.0.1:9092 KAFKA_SERVICE_PORT_KAFKA=9092 KAFKA_X_PORT_9092_TCP_ADDR=10.0.0.1";
     let outcome = resolve(file, &format!("KAFKA_HEAP_OPTS=-Xmx1G KAFKA_LOG_RETENTION_HOURS=-1 {kubernetes}"));
     assert_eq!(outcome.value("log.retention.hours"), Some("-1"));
     assert_eq!(outcome.warnings.lines().count(), 8, "{}", outcome.warnings);
-    outcome.assert_warns("did you mean log.retention.hours?");
+    outcome.assert_warns("log.segment.ms has no effect in chronik");
     outcome.assert_warns(
         "KAFKA_HEAP_OPTS: this variable has no effect in chronik; chronik does not run on a JVM",
     );
@@ -202,6 +202,8 @@ fn each_setting_is_applied_reported_or_rejected() {
         ("remote.log.storage.system.enable=true", "chronik has no tiered storage"),
         ("principal.builder.class=com.example.Builder", "cannot load Java classes"),
         ("log.retention.hours=forever", "Not a number"),
+        ("log.retention.hour=1", "did you mean log.retention.hours?"),
+        ("log.retention.days=30", "unknown setting log.retention.days"),
         ("chronik.raft.secrets=x", "unknown configuration"),
         ("authorizer.classname=StandardAuthorizer", "did you mean authorizer.class.name?"),
         ("log.dirs=/kafka", "it belongs to Apache Kafka"),
@@ -209,6 +211,8 @@ fn each_setting_is_applied_reported_or_rejected() {
     ] {
         resolve(file, "").assert_rejected(error);
     }
+    resolve("", "KAFKA_LOG_RETENTION_HOUR=720").assert_rejected("did you mean KAFKA_LOG_RETENTION_HOURS?");
+    resolve("", "KAFKA_BROKER_URL=kafka:9092").assert_warns("this variable has no effect");
     resolve("", "KAFKA_LISTENER_NAME_SASL_SSL_SSL_CLIENT_AUTH=required")
         .assert_rejected("write an underscore");
     resolve_file("node.toml", KRAFT, "", &[]).assert_rejected("give it the extension .properties");
