@@ -8,6 +8,9 @@ import time
 import urllib.request
 
 import pytest
+from cryptography import x509
+from cryptography.hazmat.primitives import serialization
+from cryptography.hazmat.primitives.serialization import pkcs12
 
 import chronik
 from chronik.testing import Connection, wait_for
@@ -138,6 +141,20 @@ def test_stores_written_by_openssl_need_their_password(authority, options):
     if "-keypbe NONE" not in options:
         assert "check ssl.key.password" in check(config | PASSWORDS | {"ssl.key.password": "wrong"})[1]
     assert "check ssl.keystore.password" in check(config | PASSWORDS | {"ssl.keystore.password": "wrong"})[1]
+
+
+@pytest.mark.parametrize("encoding", ["terminated", "no bytes"])
+def test_store_without_a_password_opens_however_it_encodes_that(authority, encoding):
+    issued, store = authority.issue("node"), authority.folder / "node.p12"
+    if encoding == "terminated":
+        openssl(authority.folder, f"pkcs12 -export -legacy -passout pass: -in {issued.name} -out node.p12")
+    else:
+        key = serialization.load_pem_private_key(issued.read_bytes(), None)
+        certificate = x509.load_pem_x509_certificate(issued.read_bytes())
+        store.write_bytes(
+            pkcs12.serialize_key_and_certificates(b"", key, certificate, None, serialization.NoEncryption())
+        )
+    assert check(listener_config(store)) == (0, "")
 
 
 def test_intermediate_ca_is_sent_but_a_key_entrys_chain_is_not_a_trust_anchor(authority):

@@ -18,7 +18,7 @@ use sha2::{Sha224, Sha256, Sha384, Sha512};
 use x509_cert::der::asn1::{AnyRef, OctetStringRef};
 use x509_cert::der::oid::ObjectIdentifier;
 use x509_cert::der::oid::db::{rfc5911, rfc6268};
-use x509_cert::der::{self, Reader};
+use x509_cert::der::{self, Decode, Reader};
 use x509_cert::spki::{AlgorithmIdentifierOwned, AlgorithmIdentifierRef};
 
 use crate::limits;
@@ -76,9 +76,12 @@ impl Password {
         self.value.as_ref().map_or("", Secret::reveal)
     }
 
-    /// Returns the password as a null-terminated BMPString (RFC 7292, appendix B.1).
-    pub(super) fn bmp_string(&self) -> Vec<u8> {
-        self.reveal_or_empty().encode_utf16().chain([0]).flat_map(u16::to_be_bytes).collect()
+    /// Returns the forms in which a store may have encoded the password. RFC 7292, appendix B.1, specifies a
+    /// null-terminated BMPString, but OpenSSL encodes a missing password as no bytes at all.
+    pub(super) fn bmp_strings(&self) -> impl Iterator<Item = Vec<u8>> {
+        let text = self.reveal_or_empty();
+        let terminated = text.encode_utf16().chain([0]).flat_map(u16::to_be_bytes).collect();
+        std::iter::once(terminated).chain(text.is_empty().then(Vec::new))
     }
 
     pub(super) fn decrypt_key(
@@ -142,10 +145,18 @@ impl Password {
     ) -> Result<Vec<u8>, DecryptError> {
         let Pkcs12PbeParams { salt, iterations } = parameters.decode_as()?;
         check_iterations(iterations.into())?;
-        let password = self.bmp_string();
-        let derive = |kind, bytes| derive_key::<Sha1>(&password, salt.as_bytes(), kind, iterations, bytes);
-        let key = derive(Pkcs12KeyType::EncryptionKey, key_bytes)?;
-        decrypt_cbc::<C>(&key, &derive(Pkcs12KeyType::Iv, LEGACY_IV_BYTES)?, data)
+        for password in self.bmp_strings() {
+            let derive =
+                |kind, bytes| derive_key::<Sha1>(&password, salt.as_bytes(), kind, iterations, bytes);
+            let key = derive(Pkcs12KeyType::EncryptionKey, key_bytes)?;
+            match decrypt_cbc::<C>(&key, &derive(Pkcs12KeyType::Iv, LEGACY_IV_BYTES)?, data) {
+                // A wrong password can yield valid padding by chance.
+                Ok(plain) if AnyRef::from_der(&plain).is_ok() => return Ok(plain),
+                Ok(_) | Err(DecryptError::WrongPassword) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Err(DecryptError::WrongPassword)
     }
 }
 

@@ -151,7 +151,11 @@ fn verify_mac(mac: &MacData, password: &Password, content: &[u8]) -> Result<(), 
         SHA_512 => mac_matches::<sha2::Sha512>,
         _ => return Err(DecryptError::Unsupported),
     };
-    if matches(mac, &password.bmp_string(), content) { Ok(()) } else { Err(DecryptError::WrongPassword) }
+    if password.bmp_strings().any(|password| matches(mac, &password, content)) {
+        Ok(())
+    } else {
+        Err(DecryptError::WrongPassword)
+    }
 }
 
 fn decode_bags(safe: &ContentInfo, password: &Password) -> Result<SafeContents, DecryptError> {
