@@ -90,6 +90,9 @@ def additional_files(package: dict[str, Any]) -> Iterator[tuple[str, str]]:
 def license_texts(library: dict[str, Any]) -> list[str]:
     """Returns the texts that cargo-bundle-licenses found for a crate, or else the supplied one."""
     texts: list[str] = [found["text"] for found in library["licenses"]]
+    # If several licenses apply together, `additional_files` yields all of the crate's license files.
+    if " AND " in library["license"]:
+        return [text for text in texts if text != "NOT FOUND"]
     if texts and "NOT FOUND" not in texts:
         return texts
     name = library["package_name"]

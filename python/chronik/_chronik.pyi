@@ -207,6 +207,9 @@ def parse_listeners(config: dict[str, str], key: str) -> list[tuple[str, str, in
 def broker_variables() -> dict[str, str]:
     """Returns the environment variables that set a broker setting, each with the name of that setting."""
 
+def parse_properties(data: bytes, literal: list[str]) -> list[tuple[str, str]]:
+    """Returns the entries of a properties file in order. The values of the names in ``literal`` have no escapes."""
+
 def listener_protocol(name: str, protocol_map: str) -> str:
     """Returns the security protocol of a listener: its first entry in the map, or else its name, or else PLAINTEXT."""
 

@@ -34,6 +34,28 @@ def run_with_properties(folder: Path, properties: dict[str, str], line: str = "t
     return output
 
 
+@pytest.mark.chronik(nodes=1, security="SASL_PLAINTEXT", users={"alice": "hunter2  "})
+def test_a_properties_file_is_read_as_java_reads_it(chronik_cluster, tmp_path):
+    path = tmp_path / "client.properties"
+    lines = [
+        "# Zürich",
+        "routes[0].topic=orders",
+        f"bootstrap.servers {chronik_cluster.bootstrap_servers} ",
+        "security.protocol:SASL_PLAINTEXT  ",
+        "sasl.mechanism=PL\\\n    AIN",
+        "sasl.username=alice",
+        "sasl.password=hunter2  ",
+    ]
+
+    def create_topic(*more: str) -> subprocess.CompletedProcess[str]:
+        path.write_bytes("\n".join([*lines, *more]).encode("latin-1"))
+        command = [*CHRONIK, "topics", "create", "orders", "--command-config", str(path)]
+        return subprocess.run(command, env=ENVIRONMENT, capture_output=True, text=True, timeout=60, check=False)
+
+    assert create_topic().stdout == "created topic orders\n"
+    assert "line 9 is not UTF-8; save the file as UTF-8" in create_topic("sasl.password=hünter2").stderr
+
+
 @WITH_SASL
 @pytest.mark.parametrize(
     ("client", "mechanism"),

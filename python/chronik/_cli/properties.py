@@ -6,16 +6,16 @@ Error messages never include a property value or a line of the file, because eit
 import argparse
 import difflib
 import os
-import re
 
-from .._formats.lines import LineError, read_lines
-from .._kafka.connection.settings import PROPERTIES, Settings, read_file, unescape
+from .. import _chronik
+from .._kafka.connection.settings import PROPERTIES, Settings, read_file
+from ..errors import InvalidValueError
 from .failures import HINTS, UsageError
 
 SERVER_VARIABLE = "CHRONIK_BOOTSTRAP_SERVER"
 FILE_VARIABLE = "CHRONIK_COMMAND_CONFIG"
 # These properties exist only in librdkafka, whose files have no backslash escapes, so they are not unescaped.
-_VERBATIM = ("sasl.username", "sasl.password")
+_VERBATIM = ["sasl.username", "sasl.password"]
 _CONSOLE_PROPERTIES = ("key.separator", "parse.key", "print.key", "print.headers", "print.offset", "print.timestamp")
 
 
@@ -54,20 +54,9 @@ def _parse_property(text: str, option: str = "-X") -> tuple[str, str]:
 
 def _read_properties(path: str) -> list[tuple[str, str]]:
     """Returns the supported properties of a file. Others are ignored, so that an application's file can be used."""
-    properties = []
-    lines = ((line_number, line.strip()) for line_number, line in read_lines([read_file(path)]))
     try:
-        for line_number, line in lines:
-            if not line or line[0] in "#!":
-                continue
-            if not (parts := re.fullmatch(r"([\w.-]+)\s*[=:\s]\s*(.*)", line)):
-                raise LineError(line_number, "not a property; expected NAME=VALUE")
-            name, value = parts.groups()
-            if name not in _VERBATIM:
-                while (len(value) - len(value.rstrip("\\"))) % 2:
-                    value = value[:-1] + next(lines, (0, ""))[1]
-                value = unescape(value)
-            properties.append((name, value))
-    except LineError as error:
+        properties = _chronik.parse_properties(read_file(path), _VERBATIM)
+    except InvalidValueError as error:
         raise UsageError(f"{path}, {error}") from None
-    return [(name, value) for name, value in properties if name in PROPERTIES]
+    # Spaces at the end of a line are a common accident, but they can be part of a password.
+    return [(name, value if "password" in name else value.strip()) for name, value in properties if name in PROPERTIES]

@@ -3,8 +3,8 @@
 //! A reply is returned to the proposer and is also stored in the controller's reply cache.
 
 use bytes::Bytes;
-use chronik_wire::codec::{DecodeError, EncodeError, Reader};
-use chronik_wire::coded::{self, Coded, coded_enum, coded_struct};
+use chronik_wire::codec::{DecodeError, EncodeError};
+use chronik_wire::coded::{self, coded_enum, coded_struct};
 use chronik_wire::types::{Offset, TopicId};
 
 use crate::command::{Acl, ConfigResource, TopicRef};

@@ -4,7 +4,6 @@
 //! The commands keep the GIL. They wait only inside that object's methods, which release it and handle Ctrl-C.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;

@@ -48,6 +48,7 @@ fn _chronik(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_function(wrap_pyfunction!(settings::setting_name, module)?)?;
     module.add_function(wrap_pyfunction!(settings::broker_variables, module)?)?;
     module.add_function(wrap_pyfunction!(settings::translate_settings, module)?)?;
+    module.add_function(wrap_pyfunction!(settings::parse_properties, module)?)?;
     module.add_function(wrap_pyfunction!(settings::parse_listeners, module)?)?;
     module.add_function(wrap_pyfunction!(settings::listener_protocol, module)?)?;
     module.add_function(wrap_pyfunction!(admin::describe_cluster, module)?)?;

@@ -1,11 +1,14 @@
-//! The translation of `KAFKA_*` variables and listeners, which test clusters share with the server.
+//! The translation of `KAFKA_*` variables and listeners, and the parser of properties files, which the
+//! package shares with the server.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use chronik_node::ClusterError;
 use chronik_node::config_catalogue::broker_keys;
+use chronik_server::encoding;
 use chronik_server::kafka::{listeners, variables};
+use chronik_server::properties::{self, MalformedEscape};
 use chronik_server::test_cluster::{self, TestSettings, TestSettingsError};
 use pyo3::prelude::*;
 
@@ -45,6 +48,15 @@ pub(crate) fn translate_settings(
         Err(TestSettingsError::Invalid(message)) => Err(invalid(message).into()),
         Err(TestSettingsError::Unreadable(message)) => Err(BindingError::UnreadableFile(message).into()),
     }
+}
+
+/// Returns the entries of a properties file in order. The values of the names in `literal` have no escapes.
+#[pyfunction]
+pub(crate) fn parse_properties(data: &[u8], literal: Vec<String>) -> PyResult<Vec<(String, String)>> {
+    let text = encoding::decode(data).map_err(invalid)?;
+    let entries = properties::parse_with_literals(&text, &literal)
+        .map_err(|MalformedEscape { line }| invalid(format!("line {line}: {}", MalformedEscape::MESSAGE)))?;
+    Ok(entries.into_iter().map(|entry| (entry.name, entry.value)).collect())
 }
 
 /// Returns the listeners for clients in the setting `key`.

@@ -151,7 +151,7 @@ pub struct Row {
     /// Markdown.
     pub(crate) description: &'static str,
     /// The page that explains the setting, relative to `docs/reference`.
-    pub(crate) link: Option<&'static str>,
+    pub link: Option<&'static str>,
 }
 
 const fn row(description: &'static str) -> Row {

@@ -13,7 +13,7 @@ use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
 use crate::findings::Findings;
-use crate::kafka::properties::{self, MalformedEscape, Property};
+use crate::properties::{self, MalformedEscape, Property};
 use crate::{catalogue, misplaced};
 
 /// Keys of a `[[peers]]` table.

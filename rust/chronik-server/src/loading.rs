@@ -67,9 +67,7 @@ pub(crate) fn read_text(path: &Path) -> Result<String, String> {
         .map_err(|error| error.to_string())?;
     if bytes.len() as u64 > FILE_BYTES_MAX {
         Err(format!("the file is larger than {} MiB; check the path", FILE_BYTES_MAX >> 20))
-    } else if path.extension().is_some_and(|extension| extension == "properties") {
-        encoding::decode_properties_file(bytes)
     } else {
-        encoding::decode_config_file(bytes)
+        encoding::decode(&bytes)
     }
 }

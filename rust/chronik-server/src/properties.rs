@@ -1,35 +1,46 @@
-//! Parses the syntax of `java.util.Properties`, in which Kafka's `server.properties` is written.
+//! Parses the syntax of `java.util.Properties`, in which Kafka's `server.properties` and the
+//! properties files of its clients are written.
 
 /// The characters that Java treats as white space in a properties file.
 const WHITE_SPACE: [char; 3] = [' ', '\t', '\x0c'];
 
 /// One entry of a properties file.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Property {
-    pub(crate) name: String,
-    pub(crate) value: String,
+pub struct Property {
+    pub name: String,
+    pub value: String,
     /// The line on which the entry begins, counted from 1.
-    pub(crate) line: usize,
+    pub line: usize,
 }
 
 /// A line with a `\u` that is not followed by four hexadecimal digits, which is the only possible syntax error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct MalformedEscape {
-    pub(crate) line: usize,
+pub struct MalformedEscape {
+    pub line: usize,
 }
 
 impl MalformedEscape {
-    pub(crate) const MESSAGE: &str =
+    pub const MESSAGE: &str =
         r"malformed \uxxxx escape; write four hexadecimal digits, or \\ for a backslash";
 }
 
 /// Returns the entries in the order of the file. A name may occur several times.
-pub(crate) fn parse(text: &str) -> Result<Vec<Property>, MalformedEscape> {
+pub fn parse(text: &str) -> Result<Vec<Property>, MalformedEscape> {
+    parse_with_literals(text, &[])
+}
+
+/// Like [`parse`], but a backslash has no special meaning in the values of the names in `literal`.
+pub fn parse_with_literals(text: &str, literal: &[String]) -> Result<Vec<Property>, MalformedEscape> {
     let text = text.replace("\r\n", "\n");
     let mut lines = text.split(['\n', '\r']).map(|line| line.trim_start_matches(WHITE_SPACE)).zip(1..);
     let mut properties = Vec::new();
     while let Some((first, line)) = lines.next() {
         if first.is_empty() || first.starts_with(['#', '!']) {
+            continue;
+        }
+        let (name, value) = split_entry(first);
+        if literal.iter().any(|literal| literal == name) {
+            properties.push(Property { name: name.to_owned(), value: value.to_owned(), line });
             continue;
         }
         let (mut logical, mut last) = (first.to_owned(), first);

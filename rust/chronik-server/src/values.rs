@@ -6,7 +6,6 @@ use chronik_node::address::HostPort;
 use chronik_node::{AutoReadmit, Durability, config_catalogue};
 
 use crate::logging;
-use crate::size::parse_size;
 
 pub(crate) const LOOPBACK: &str = "127.0.0.1";
 /// The maximum number of peers or join addresses. This is the largest practical number of voters in the
@@ -95,8 +94,17 @@ pub(crate) fn parse_durability(text: &str) -> Result<Durability, String> {
     }
 }
 
+/// Parses a size into bytes. A KB is 1,024 bytes.
+fn parse_size(text: &str) -> Result<u64, String> {
+    parse_size::Config::new().with_binary().parse_size(text).map_err(|_| {
+        format!(
+            "\"{text}\" is not a valid size; expected a number of bytes, or a number followed by KB, MB or GB"
+        )
+    })
+}
+
 pub(crate) fn parse_memory_limit(text: &str) -> Result<usize, String> {
-    match parse_size(text).map_err(|error| error.to_string())? {
+    match parse_size(text)? {
         ..MEMORY_LIMIT_BYTES_MIN => Err(format!(
             "memory limit {text} is too small; expected at least {}MiB",
             MEMORY_LIMIT_BYTES_MIN >> 20
@@ -106,7 +114,7 @@ pub(crate) fn parse_memory_limit(text: &str) -> Result<usize, String> {
 }
 
 pub(crate) fn parse_segment_bytes(text: &str) -> Result<u64, String> {
-    let bytes = parse_size(text).map_err(|error| error.to_string())?;
+    let bytes = parse_size(text)?;
     match check_kafka_key(KAFKA_SEGMENT_BYTES, &bytes.to_string()) {
         Ok(_) => Ok(bytes),
         Err(_) => Err(format!("segment size {text} is out of range; expected 1MB to 2047MB")),
@@ -154,4 +162,22 @@ pub(crate) fn parse_names(text: &str) -> Result<Vec<String>, String> {
 
 pub(crate) fn parse_log_filter(text: &str) -> Result<String, String> {
     logging::parse_filter(text).map(|_| text.to_owned()).map_err(|error| error.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn units_of_sizes_are_powers_of_1024() {
+        let sizes = ["1048576", "64KB", "250 mb", "1GB", "1.5Gi", "0.1K"].map(parse_size);
+        assert_eq!(sizes, [1 << 20, 64 << 10, 250 << 20, 1 << 30, 3 << 29, 102].map(Ok));
+    }
+
+    #[test]
+    fn invalid_sizes_are_rejected() {
+        for text in ["", "MB", ".G", "1.2.3G", "1,5G", "-1", "99999999999GB"] {
+            assert!(parse_size(text).is_err(), "{text}");
+        }
+    }
 }

@@ -5,7 +5,6 @@
 
 pub(crate) mod jaas;
 pub mod listeners;
-pub(crate) mod properties;
 pub(crate) mod providers;
 pub(crate) mod translation;
 pub mod variables;

@@ -8,7 +8,7 @@ use std::path::Path;
 
 use chronik_node::config_catalogue::server_keys::CONFIG_PROVIDERS;
 
-use super::properties::{self, MalformedEscape};
+use crate::properties::{self, MalformedEscape};
 
 /// The most text that the references in one value may expand to.
 const EXPANDED_BYTES_MAX: usize = 1 << 20;

@@ -413,7 +413,9 @@ fn replication_settings_accept_kafka_names_and_reject_conflicts() {
     assert_eq!((by_kafka.replication_factor.value, by_kafka.min_insync_replicas.value), (2, 2));
     assert_eq!(
         resolve_errors(&[("--set", "min.insync.replicas=1")], &[], &node_config_toml(1)),
-        ["--set: min.insync.replicas is 1, but node.toml:4 sets it to 2; keep only one"]
+        [
+            "--set: min.insync.replicas conflicts with another setting: node.toml:4 sets it to 2; keep only one"
+        ]
     );
 }
 
@@ -641,10 +643,9 @@ fn variant_key_spellings_are_accepted_and_the_canonical_spelling_wins() {
     assert_eq!(settings.data_dir.value, Path::new("/srv"));
     assert_eq!(resolve_warnings(&[], file), [""; 0]);
     let both = "kafka-port = 1\nkafka_port = 2\n";
-    assert_eq!(resolve_valid(&[], &[], both).kafka.value.port, 2);
     assert_eq!(
-        resolve_warnings(&[], both),
-        ["node.toml:1: ignored because kafka_port is set at node.toml:2; keep only one"]
+        resolve_errors(&[], &[], both),
+        ["node.toml:1: kafka_port is already set at node.toml:2; keep only one"]
     );
 }
 

@@ -150,7 +150,7 @@ impl GroupsState {
 
     /// Returns the id of the first group after `name`.
     pub(crate) fn group_id_after(&self, name: &str) -> Option<&Arc<str>> {
-        self.groups.range::<str>((Bound::Excluded(name), Bound::Unbounded)).next().map(|(name, _)| name)
+        self.groups.range::<str, _>((Bound::Excluded(name), Bound::Unbounded)).next().map(|(name, _)| name)
     }
 
     pub(crate) fn group_count(&self) -> usize {
