@@ -9,7 +9,7 @@ from functools import partial
 import pytest
 
 from tests.support.listeners import HOST
-from tests.support.ports import free_ports
+from tests.support.ports import free_ports, is_listening
 from tests.tools.chaos.network import Network
 from tests.tools.chaos.proxy import FrameCounter
 
@@ -40,6 +40,16 @@ def test_a_delayed_link_delivers_and_counts_everything_before_it_closes():
         receiver.settimeout(60)
         assert b"".join(iter(lambda: receiver.recv(1 << 16), b"")) == FRAMES
         assert network.peer_traffic() == (len(SIZES), len(FRAMES))
+
+
+@pytest.mark.extended(reason="runs the proxy process of the chaos tool")
+def test_a_link_refuses_connections_until_it_is_opened_again():
+    with ExitStack() as stack:
+        network = Network({1: dict(zip(("kafka", "pinned", "raft"), free_ports(3), strict=True))})
+        stack.callback(network.stop)
+        for is_refused in (True, False):
+            network.refuse_clients(1, is_refused=is_refused)
+            assert is_listening(network.kafka_port(1)) == is_listening(network.pinned_port(1)) != is_refused
 
 
 @pytest.mark.extended(reason="runs the proxy process of the chaos tool")

@@ -40,15 +40,18 @@ class Network:
         self._peer_links = [] if in_process else list(permutations(nodes, 2))
         links += [(f"{a}>{b}", f"{HOST}:{nodes[b]['raft']}") for a, b in self._peer_links]
         self._names = [name for name, _ in links]
+        # An ephemeral port could be taken while its link refuses connections.
+        self._ports = dict(zip(self._names, free_ports(len(links)), strict=True))
+        argument = json.dumps([(name, destination, self._ports[name]) for name, destination in links])
         self._lock = threading.Lock()
         self._process = subprocess.Popen(
-            [sys.executable, str(PROXY), json.dumps(links), *(["advertise"] if in_process else [])],
+            [sys.executable, str(PROXY), argument, *(["advertise"] if in_process else [])],
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             text=True,
             bufsize=1,
         )
-        self._ports: dict[str, int] = self._read_response()
+        self._read_response()
         self._link_states = {
             (name, direction): (False, 0.0) for name in self._names for direction in ("forward", "backward")
         }
@@ -118,6 +121,11 @@ class Network:
     def reset_clients(self, node: int) -> None:
         self.reset(f"client>{node}")
         self.reset(f"client>{node}-pinned")
+
+    def refuse_clients(self, node: int, *, is_refused: bool) -> None:
+        """Refuses or accepts new connections to a node. Otherwise the proxy accepts them even if the node is down."""
+        for name in (f"client>{node}", f"client>{node}-pinned"):
+            self._send_command({"refuse": name, "is_refused": is_refused})
 
     def overtake(self, node: int, api: int | None, seconds: float = 0.0) -> None:
         """Delivers the next request with this API key late, after its client has seen the connection fail."""

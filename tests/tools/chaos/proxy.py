@@ -1,9 +1,9 @@
 """The TCP proxy that forwards all traffic between nodes, and between clients and nodes.
 
 It is a separate process so that it does not compete with the Python clients for the interpreter lock. Its argument
-is a JSON list of links, each `[name, "host:port"]`. With the second argument `advertise`, it replaces the addresses
-of the destinations in responses with its own. It first prints a JSON object with the listening port of each
-link. It then reads one command per line and confirms each with one line:
+is a JSON list of links, each `[name, "host:port", own port]`. With the second argument `advertise`, it replaces the
+addresses of the destinations in responses with its own. It prints one line when it listens.
+It then reads one command per line and confirms each with one line:
 
 - `{"shape": name, "direction": "forward" | "backward", "held": bool, "delay_ms": number}` sets the state of one
   direction. While it is held, its bytes wait, as TCP data does in a network that drops every packet. They are
@@ -11,6 +11,7 @@ link. It then reads one command per line and confirms each with one line:
 - `{"limit": name, "bytes_per_second": number | null}` limits the forward direction. All connections of the link share
   that rate, and take turns.
 - `{"reset": name}` resets every connection of the link. Bytes in transit are lost.
+- `{"refuse": name, "is_refused": bool}` closes or opens the link's port, so that connections to it are refused.
 - `{"overtake": name, "api": key | null, "seconds": number}` takes the link's next request with this API key, and resets
   the client's side of its connection. The node receives the request after `seconds`, and only then sees the close.
 - `{"count": name}` returns `{"frames": number, "bytes": number}`, the totals of the link's forward direction.
@@ -143,16 +144,23 @@ class Direction:
 class Link:
     """A listening port that forwards to one destination, and its open connections."""
 
-    def __init__(self, destination: str) -> None:
+    def __init__(self, destination: str, own_port: int) -> None:
+        self.port = own_port
+        self._server: asyncio.Server | None = None
         host, _, port = destination.rpartition(":")
         self.destination = (host, int(port))
         self.forward, self.backward = Direction(), Direction()
         self._connections: set[asyncio.Task[None]] = set()
 
-    async def listen(self) -> int:
-        server = await asyncio.start_server(self._accept, "127.0.0.1", 0, limit=CHUNK_BYTES)
-        server.sockets[0].setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, RECEIVE_BUFFER_BYTES)
-        return int(server.sockets[0].getsockname()[1])
+    async def listen(self) -> None:
+        if self._server is None:
+            self._server = await asyncio.start_server(self._accept, "127.0.0.1", self.port, limit=CHUNK_BYTES)
+            self._server.sockets[0].setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, RECEIVE_BUFFER_BYTES)
+
+    def stop_listening(self) -> None:
+        if self._server is not None:
+            self._server.close()
+            self._server = None
 
     def reset(self) -> None:
         for task in self._connections:
@@ -205,12 +213,16 @@ def reset_connection(writer: asyncio.StreamWriter) -> None:
     writer.transport.abort()
 
 
-def execute_command(links: dict[str, Link], command: dict[str, Any]) -> dict[str, int]:
+async def execute_command(links: dict[str, Link], command: dict[str, Any]) -> dict[str, int]:
     if "count" in command:
         forward = links[command["count"]].forward
         return {"frames": forward.frames, "bytes": forward.bytes}
     if "reset" in command:
         links[command["reset"]].reset()
+    elif "refuse" in command and command["is_refused"]:
+        links[command["refuse"]].stop_listening()
+    elif "refuse" in command:
+        await links[command["refuse"]].listen()
     elif "overtake" in command:
         forward = links[command["overtake"]].forward
         forward.overtaken_api, forward.overtaken_seconds = command["api"], command["seconds"]
@@ -225,20 +237,19 @@ def execute_command(links: dict[str, Link], command: dict[str, Any]) -> dict[str
 
 
 async def main() -> None:
-    links = {name: Link(destination) for name, destination in json.loads(sys.argv[1])}
-    ports = {name: await link.listen() for name, link in links.items()}
+    links = {name: Link(destination, port) for name, destination, port in json.loads(sys.argv[1])}
+    for link in links.values():
+        await link.listen()
     if sys.argv[2:] == ["advertise"]:
-        own = {
-            encode_address(*link.destination): encode_address("127.0.0.1", ports[name]) for name, link in links.items()
-        }
+        own = {encode_address(*link.destination): encode_address("127.0.0.1", link.port) for link in links.values()}
         for link in links.values():
             link.backward.replacements = own
-    print_json(ports)
+    print_json({})
     commands = asyncio.StreamReader()
     loop = asyncio.get_running_loop()
     await loop.connect_read_pipe(lambda: asyncio.StreamReaderProtocol(commands), sys.stdin)
     while line := await commands.readline():
-        print_json(execute_command(links, json.loads(line)))
+        print_json(await execute_command(links, json.loads(line)))
 
 
 def encode_address(host: str, port: int) -> bytes:

@@ -138,9 +138,12 @@ class OnServers:
             with self._lock:
                 if not self._servers.nodes[id].is_running():
                     self._servers.start(id)
+                self.network.refuse_clients(id, is_refused=False)
 
         with self._lock:
             self._servers.kill(id)
+            # Only a refused connection makes franz-go look for another coordinator.
+            self.network.refuse_clients(id, is_refused=True)
         return _until_exit(start)
 
     def freeze(self, id: int) -> Fault:
