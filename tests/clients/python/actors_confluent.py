@@ -154,7 +154,9 @@ class ConfluentActor(Actor):
                     if message is not None:
                         records.append((message.offset(), label(message.value())))
                         # The event needs an empty fetch, which a busy partition may never return.
-                        if message.offset() + 1 >= consumer.get_watermark_offsets(assigned, cached=True)[1]:
+                        # The library also caches the -1 of a failed fetch, which means that the end is unknown.
+                        _, end = consumer.get_watermark_offsets(assigned, cached=True)
+                        if 0 <= end <= message.offset() + 1:
                             break
                 if message.error() and message.error().code() != KafkaError._PARTITION_EOF:
                     raise KafkaException(message.error())
