@@ -195,6 +195,13 @@ def test_filters_restrict_the_lanes_and_the_event_list(show_timeline):
     expect(page.locator("#list span")).to_have_text([re.compile("NOT_LEADER_OR_FOLLOWER")])
 
 
+def test_a_search_finds_the_reads_at_followers_with_their_durations(show_timeline):
+    reads = [request_event(100, f"reader-{node}", "Fetch", "orders", node=node) for node in (1, 2)]
+    page = show_timeline([leader(0, 1, 1), *reads])
+    page.fill("#search", "follower")
+    expect(page.locator("#list small")).to_have_text(["reader-2 at follower 2, 20.0 ms"])
+
+
 def test_zoom_by_keys_and_pointer(show_timeline):
     def assert_visible_range(begin, end):
         page.evaluate(WAIT_FOR_PAINT)

@@ -2,7 +2,7 @@
 /** @import { Exchange, Fact, Item } from "./types" */
 import { faults, outages, partitionName } from "./events.js";
 import { count, duration, element, listedAt, seconds } from "./helpers.js";
-import { leaderships } from "./leaders.js";
+import { leaderships, readsAtFollower } from "./leaders.js";
 
 const FACTS_MAX = 60;
 const PARTS_MAX = 50;
@@ -25,8 +25,9 @@ export function renderListEntry(item, choose) {
     title.length > ENTRY_CHARACTERS_MAX ? `${title.slice(0, ENTRY_CHARACTERS_MAX)}…` : title,
   );
   if (request) {
-    const who = node === undefined ? client : `${client} at node ${node}`;
-    text.append(element("br"), element("small", [who, request.asked, request.answered].filter(Boolean).join(" → ")));
+    const who = node === undefined ? client : `${client} at ${readsAtFollower(item) ? "follower" : "node"} ${node}`;
+    const exchange = [who, request.asked, request.answered].filter(Boolean).join(" → ");
+    text.append(element("br"), element("small", `${exchange}, ${duration(item.to - item.from)}`));
   }
   const button = element("button", element("time", seconds(listedAt(item))), text);
   button.onclick = () => choose(item);

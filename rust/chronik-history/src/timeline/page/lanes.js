@@ -14,7 +14,7 @@ import {
   requests,
 } from "./events.js";
 import { byName, groupBy, inOrder } from "./helpers.js";
-import { aggregate, elections, leaderships, leadershipsOf } from "./leaders.js";
+import { aggregate, elections, leaderships, leadershipsOf, readsAtFollower } from "./leaders.js";
 import { topicActivities } from "./topics.js";
 
 export const HEADING_PX = 24;
@@ -67,6 +67,10 @@ function topicTracks({ writes, reads, errors }, isDetailed) {
   });
 }
 
+/** @param {Item} item */
+const searchedText = (item) =>
+  `${item.title} ${valuesOf(item.request)} ${readsAtFollower(item) ? "follower" : ""}`.toLowerCase();
+
 /** @param {Filter} filter */
 function filtered({ topic, group, client, search, errors }) {
   // A Fetch request has no group ID, so all requests from a group's clients count as the group's.
@@ -74,8 +78,7 @@ function filtered({ topic, group, client, search, errors }) {
     [...memberships, ...requests].filter((item) => item.group === group).map((item) => item.client),
   );
   const matchesSearch = (/** @type {Item} */ item) =>
-    (!errors || item.colour === "error") &&
-    (!search || `${item.title} ${valuesOf(item.request)}`.toLowerCase().includes(search));
+    (!errors || item.colour === "error") && (!search || searchedText(item).includes(search));
   const concerned = requests.filter(
     (item) =>
       (!client || item.client === client) &&

@@ -128,3 +128,15 @@ export function leadershipsOf(topic) {
     name ? [...groupBy(all, (span) => span.node).values()].flatMap((some) => partitionCountSpans(some, name)) : all,
   );
 }
+
+const leadershipsByPartition = groupBy(leaderships, (span) => span.label);
+
+/** Whether a request reads a partition that only other nodes lead while it is in flight. @param {Item} item */
+export function readsAtFollower({ request, node, from, to }) {
+  if (!request || !["Fetch", "ListOffsets"].includes(request.api) || node === undefined) return false;
+  return (request.partitions ?? []).some((part) => {
+    const spans = leadershipsByPartition.get(partitionName(part)) ?? [];
+    const concurrent = spans.filter((span) => span.from <= to && from <= span.to);
+    return concurrent.length > 0 && concurrent.every((span) => span.node !== node);
+  });
+}
