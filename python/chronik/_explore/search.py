@@ -6,7 +6,7 @@ import math
 import os
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
-from typing import Final, Literal, NamedTuple
+from typing import Final, Literal, NamedTuple, Protocol
 
 from .._common import clock
 from .._common.counts import format_count
@@ -21,9 +21,6 @@ from .settings import Settings
 from .tokens import Schedule
 from .trace import Failure, Outcome, Trace
 
-# Lazy, because that module builds on this one.
-lazy from .report import ProgressLine
-
 type Phase = Literal["faults", "pairs", "confirming"]
 type Verdict = Literal["passed", "failed", "accepted", "no effect"]
 
@@ -32,6 +29,13 @@ _RUNS_PER_COUNTED_MAX: Final = 2
 _FLAKY: Final = "the test is flaky, or its runs share a port or state that was not cleaned up"
 NO_REQUESTS: Final = "no Kafka client sent a request to a chronik cluster"
 NO_TIME: Final = "the time budget ended before its first schedule did"
+
+
+class Progress(Protocol):
+    """Receives the phases and the verdicts of a search."""
+
+    def begin_phase(self, phase: Phase) -> None: ...
+    def end_run(self, schedule: Schedule, verdict: Verdict) -> None: ...
 
 
 class Share(NamedTuple):
@@ -156,7 +160,7 @@ class Search:
     """Explores one test. ``result`` is meaningful even if :meth:`run` is interrupted."""
 
     def __init__(
-        self, runner: Runner, progress: ProgressLine, settings: Settings, ordinary: Outcome, share: Share | None = None
+        self, runner: Runner, progress: Progress, settings: Settings, ordinary: Outcome, share: Share | None = None
     ) -> None:
         """``ordinary`` is a run of the test without faults."""
         self.result = Result(ordinary, obstacle_of(ordinary))
