@@ -4,7 +4,7 @@ import os
 from collections.abc import Sequence
 from typing import Any, final
 
-from ._cluster.options import InterceptOptions
+from ._cluster.intercept_options import InterceptOptions
 from .record import Record
 
 __all__ = [

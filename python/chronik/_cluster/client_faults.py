@@ -11,8 +11,8 @@ from ..interception import REQUESTS_MAX, Filters, Interception, unknown_client_m
 from ..node import Node
 from ..record import Record
 from . import options
+from .intercept_options import InterceptOptions
 from .mixin import ClusterBase
-from .options import InterceptOptions
 from .records import record_filter
 lazy from .kafka_names import ApiName, ErrorName
 lazy from .record_selector import RecordSelector

@@ -60,27 +60,6 @@ class Options(NamedTuple):
         return [port for port in (*(self.ports or ()), self.http, self.schema_registry) if port]
 
 
-class InterceptOptions(NamedTuple):
-    """The arguments of ``intercept`` for the extension module, which validates the names and the combinations."""
-
-    api: str | None
-    topic: str | None
-    partition: int | None
-    group: str | None
-    transactional_id: str | None
-    client_id: str | None
-    node: int | None
-    needs_selection: bool
-    skip: int
-    probability: float | None
-    seed: int | None
-    times: int | None
-    delay_ms: int
-    error: str | None
-    after: bool
-    drop_response: bool
-
-
 def integer(argument: str, value: object, low: int, high: int) -> int:
     """Validates that ``value`` is an int from ``low`` to ``high``, inclusive, and returns it. Rejects a bool."""
     if isinstance(value, bool) or not isinstance(value, int):

@@ -7,7 +7,7 @@ from .._kafka.protocol.messages import FieldDict
 from ..errors import DecodeError
 from ..record import Record
 from .holding import HolderThread
-from .options import InterceptOptions
+from .intercept_options import InterceptOptions
 from .runtime import Runtime
 
 
