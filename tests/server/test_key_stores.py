@@ -1,16 +1,15 @@
 """Keys and certificates as keytool and OpenSSL write them, and the commands that convert the unsupported ones."""
 
+import ctypes.util
 import re
 import shutil
 import ssl
 import subprocess
+import sys
 import time
 import urllib.request
 
 import pytest
-from cryptography import x509
-from cryptography.hazmat.primitives import serialization
-from cryptography.hazmat.primitives.serialization import pkcs12
 
 import chronik
 from chronik.testing import Connection, wait_for
@@ -143,17 +142,31 @@ def test_stores_written_by_openssl_need_their_password(authority, options):
     assert "check ssl.keystore.password" in check(config | PASSWORDS | {"ssl.keystore.password": "wrong"})[1]
 
 
-@pytest.mark.parametrize("encoding", ["terminated", "no bytes"])
-def test_store_without_a_password_opens_however_it_encodes_that(authority, encoding):
-    issued, store = authority.issue("node"), authority.folder / "node.p12"
-    if encoding == "terminated":
-        openssl(authority.folder, f"pkcs12 -export -legacy -passout pass: -in {issued.name} -out node.p12")
-    else:
-        key = serialization.load_pem_private_key(issued.read_bytes(), None)
-        certificate = x509.load_pem_x509_certificate(issued.read_bytes())
-        store.write_bytes(
-            pkcs12.serialize_key_and_certificates(b"", key, certificate, None, serialization.NoEncryption())
-        )
+def legacy_store(pem: bytes, password: bytes | None) -> bytes:
+    """Makes a store with OpenSSL's library, whose command cannot distinguish a missing password from an empty one."""
+    crypto = ctypes.CDLL(ctypes.util.find_library("crypto"))
+
+    def call(name, *arguments):
+        function = getattr(crypto, name)
+        function.restype = ctypes.c_void_p
+        return ctypes.c_void_p(function(*arguments))
+
+    key, certificate = (
+        call(reader, call("BIO_new_mem_buf", pem, len(pem)), None, None, None)
+        for reader in ("PEM_read_bio_PrivateKey", "PEM_read_bio_X509")
+    )
+    triple_des = crypto.OBJ_sn2nid(b"PBE-SHA1-3DES")
+    store = call("PKCS12_create", password, None, key, certificate, None, triple_des, triple_des, 0, 0, 0)
+    encoded = ctypes.c_void_p()
+    length = crypto.i2d_PKCS12(store, ctypes.byref(encoded))
+    return ctypes.string_at(encoded, length)
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="needs Linux")
+@pytest.mark.parametrize("password", [b"", None])
+def test_store_without_a_password_opens_however_it_encodes_that(authority, password):
+    store = authority.folder / "node.p12"
+    store.write_bytes(legacy_store(authority.issue("node").read_bytes(), password))
     assert check(listener_config(store)) == (0, "")
 
 
