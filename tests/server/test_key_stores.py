@@ -162,7 +162,7 @@ def legacy_store(pem: bytes, password: bytes | None) -> bytes:
     return ctypes.string_at(encoded, length)
 
 
-@pytest.mark.skipif(sys.platform != "linux", reason="needs Linux")
+@pytest.mark.skipif(sys.platform != "linux", reason="loads OpenSSL's library")
 @pytest.mark.parametrize("password", [b"", None])
 def test_store_without_a_password_opens_however_it_encodes_that(authority, password):
     store = authority.folder / "node.p12"

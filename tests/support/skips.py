@@ -34,6 +34,7 @@ LOCAL_SKIPS = [
 NON_LINUX_SKIPS = [
     AllowedSkip(test="*", message="* /proc*", reason="only Linux has /proc"),
     AllowedSkip(test="*", message="*needs seccomp notifications*", reason="only Linux has seccomp"),
+    AllowedSkip(test="*", message="*loads OpenSSL's library", reason="other systems do not provide it"),
 ]
 WINDOWS_SKIPS = [
     AllowedSkip(test="*", message="needs Unix: *", reason="the Linux jobs run the tests that need a Unix feature"),
