@@ -207,7 +207,9 @@ fn report_unknown(name: &str, entry: &Sourced<String>, findings: &mut Findings) 
         return findings.error(location, text);
     }
     let has_secret = broker_keys().iter().any(|key| key.sensitive && name.contains(key.name));
-    let is_misspelt = misspelt_among(name, broker_keys().iter().map(|key| key.name)).is_some();
+    // Correcting the name of a setting that has no effect would change nothing.
+    let meant = misspelt_among(name, broker_keys().iter().map(|key| key.name));
+    let is_misspelt = meant.is_some_and(|meant| !is_safe_to_ignore(meant));
     match &entry.source {
         Source::KafkaVariable(variable) if is_broker_security_variable(variable, &entry.value) => findings.error(
             location,

@@ -212,6 +212,7 @@ fn each_setting_is_applied_reported_or_rejected() {
         resolve(file, "").assert_rejected(error);
     }
     resolve("", "KAFKA_LOG_RETENTION_HOUR=720").assert_rejected("did you mean KAFKA_LOG_RETENTION_HOURS?");
+    resolve("log.unclean.leader.election.enable=false", "").assert_warns("has no effect in chronik");
     resolve("", "KAFKA_BROKER_URL=kafka:9092").assert_warns("this variable has no effect");
     resolve("", "KAFKA_LISTENER_NAME_SASL_SSL_SSL_CLIENT_AUTH=required")
         .assert_rejected("write an underscore");
