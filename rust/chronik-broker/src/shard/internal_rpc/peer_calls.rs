@@ -82,12 +82,20 @@ impl Leader {
 struct Route {
     to: NodeId,
     next_hop: Option<NodeId>,
+    /// The incarnation of `to` when the request was sent, if it was known.
+    incarnation: Option<u64>,
 }
 
 impl Route {
-    /// Whether messages no longer take this route, unless that is because the direct link works again.
+    fn current(view: &ClusterView, to: NodeId) -> Route {
+        Route { to, next_hop: view.next_hop(to), incarnation: view.incarnation_of(to) }
+    }
+
+    /// Whether the receiver has restarted, or messages no longer take this route, unless that is because the direct link
+    /// works again. A quick restart may never show as a dead node, and cluster level 8 has no probes that would detect it.
     fn has_failed(self, view: &ClusterView) -> bool {
-        ![self.next_hop, Some(self.to)].contains(&view.next_hop(self.to))
+        let has_restarted = self.incarnation.is_some() && self.incarnation != view.incarnation_of(self.to);
+        has_restarted || ![self.next_hop, Some(self.to)].contains(&view.next_hop(self.to))
     }
 }
 
@@ -141,7 +149,7 @@ impl PeerCalls {
         message: Box<BuildMessage>,
     ) -> LocalFuture<Option<CallResponse>> {
         let (this, to) = (self.clone(), callee.node());
-        let route = Route { to, next_hop: self.view.with(|view| view.next_hop(to)) };
+        let route = self.view.with(|view| Route::current(view, to));
         let requester = callee.requester().unwrap_or(&Requester::ThisNode);
         let time = self.fences.time_of(to, requester);
         let Some(mut call) = self.send(to, requester, None, time, &message) else {
@@ -203,8 +211,10 @@ impl PeerCalls {
                 }
                 None if sequence.is_some() && self.runtime.now_ms() < deadline_ms => {
                     has_copies = true;
-                    route.next_hop =
-                        Some(self.view.with(|view| view.next_hop(node).filter(|_| !has_moved(view)))?);
+                    route = self.view.with(|view| {
+                        Some(Route::current(view, node))
+                            .filter(|route| route.next_hop.is_some() && !has_moved(view))
+                    })?;
                 }
                 response => return response,
             }

@@ -160,6 +160,11 @@ impl ClusterView {
         HeartbeatOutcome { came_up, stale: entry.check_version(version) }
     }
 
+    /// Returns the incarnation in the last heartbeat of `peer`.
+    pub(crate) fn incarnation_of(&self, peer: NodeId) -> Option<u64> {
+        self.peers.get(&peer).map(|state| state.incarnation).filter(|known| *known != UNKNOWN_INCARNATION)
+    }
+
     /// Returns whether the incarnation is new.
     fn record_incarnation(&mut self, peer: NodeId, incarnation: u64) -> bool {
         let entry = self.peers.entry(peer).or_default();
