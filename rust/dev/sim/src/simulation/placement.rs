@@ -104,21 +104,24 @@ impl Servers {
     /// shrinks when a node leaves and no other node can take its replica. The replicas from before a reassignment
     /// are checked too, because they may still be the voters while no other running node hosts the group.
     pub(super) fn can_lose_disk(&self, id: NodeId) -> bool {
-        // While all nodes are down or starting, the checks below may see no group at all. Any group could then
-        // have a replica on another corrupt disk.
-        let are_groups_known = self.running().any(|(_, node)| node.broker.node().membership.has_caught_up());
-        if !are_groups_known && self.iter().any(|(other, server)| other != id && server.disk.is_corrupt()) {
-            return false;
-        }
         let is_intact = |node: &NodeId| {
             let intact = |server: &Server| !server.disk.is_corrupt() && !server.is_removed();
             *node != id && self.get(*node).is_some_and(intact)
         };
         let min_insync = if self.plan().is_min_insync_above_majority() { self.plan().min_insync } else { 1 };
+        let survives = |intact: usize, members: usize| 2 * intact > members && intact >= min_insync as usize;
         let is_enough = |members: Vec<NodeId>| {
-            let intact = members.iter().filter(|node| is_intact(node)).count();
-            2 * intact > members.len() && intact >= min_insync as usize
+            survives(members.iter().filter(|node| is_intact(node)).count(), members.len())
         };
+        // While all nodes are down or starting, the checks below may see no group at all. Any group could then
+        // have a replica on this disk, and on every other corrupt one.
+        if !self.running().any(|(_, node)| node.broker.node().membership.has_caught_up()) {
+            let replicas = self.plan().replication_factor.unwrap_or(self.plan().nodes) as usize;
+            let is_other_corrupt = self.iter().any(|(other, server)| other != id && server.disk.is_corrupt());
+            if is_other_corrupt || !survives(replicas - 1, replicas) {
+                return false;
+            }
+        }
         let image = self.newest_image();
         // This topic is meant to lose its majority.
         let rebuilt = image.as_ref().and_then(|image| image.topic(REBUILT_TOPIC)).map(|topic| topic.id);
