@@ -100,7 +100,7 @@ nav:
   - Internals:
       - repository/rust/README.md
       - internals/data-format.md
-      - internals/deletions.md
-      - internals/testing.md
+      - repository/rust/DELETIONS.md
+      - repository/rust/TESTING.md
       - repository/tests/README.md
       - repository/CONTRIBUTING.md

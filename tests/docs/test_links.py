@@ -11,7 +11,7 @@ from tests.support.paths import DOCS, ROOT
 
 INDEX = DOCS / "README.md"
 PAGES = sorted(DOCS.rglob("*.md"))
-OTHER_PAGES = [*ROOT.glob("*.md"), *ROOT.glob("examples/**/*.md"), ROOT / "rust/README.md", ROOT / "tests/README.md"]
+OTHER_PAGES = [*ROOT.glob("*.md"), *ROOT.glob("examples/**/*.md"), *ROOT.glob("rust/*.md"), ROOT / "tests/README.md"]
 
 
 def relative_links(page: Path) -> list[str]:

@@ -1,4 +1,4 @@
-"""Checks the code, commands and references in the README, the changelog, the pages under docs/ and the examples.
+"""Checks the code, commands and references in the README, the changelog, the manual, rust/*.md and the examples.
 
 - Each `python` block runs as a file of its own: under pytest if it defines a test, otherwise as a script.
   If "It prints:" and a `text` block follow, that must be its output.
@@ -50,7 +50,7 @@ from tests.support.tiers import slow
 
 BIN = Path(sys.executable).parent
 README = ROOT / "README.md"
-PAGES = [README, ROOT / "CHANGELOG.md", *sorted(DOCS.rglob("*.md"))]
+PAGES = [README, ROOT / "CHANGELOG.md", *sorted(DOCS.rglob("*.md")), *sorted(ROOT.glob("rust/*.md"))]
 EXAMPLES = sorted((ROOT / "examples").glob("*.py"))
 NEEDS_OPENSSL = pytest.mark.extended(reason="needs openssl")
 ENVIRONMENT = {name: value for name, value in os.environ.items() if not name.startswith(("CHRONIK_", "PYTEST_"))} | {
@@ -448,9 +448,9 @@ def test_every_guarantee_and_input_of_a_deletion_names_tests_that_exist():
     python = "\n".join(path.read_text() for path in (ROOT / "tests").rglob("test_*.py"))
     rust = {crate.name: "\n".join(path.read_text() for path in crate.rglob("*.rs")) for crate in rust_crates()}
     guarantees = re.findall(r"^- \*\*(P\d+)\.", (DOCS / "concepts/guarantees.md").read_text(), re.MULTILINE)
-    rows = dict(re.findall(r"^\| (P\d+) \|(.*)", (DOCS / "internals/testing.md").read_text(), re.MULTILINE))
+    rows = dict(re.findall(r"^\| (P\d+) \|(.*)", (ROOT / "rust/TESTING.md").read_text(), re.MULTILINE))
     assert guarantees == list(rows) == [f"P{number}" for number in range(1, len(rows) + 1)]
-    inputs = re.findall(r"^\| (?!Input )(.*) \| (.*) \|$", (DOCS / "internals/deletions.md").read_text(), re.MULTILINE)
+    inputs = re.findall(r"^\| (?!Input )(.*) \| (.*) \|$", (ROOT / "rust/DELETIONS.md").read_text(), re.MULTILINE)
     for guarantee, row in [*rows.items(), *inputs]:
         assert inline_code(row), guarantee
         for test in inline_code(row):

@@ -13,7 +13,7 @@ from tests.support.markdown import page_name, prose
 from tests.support.paths import DOCS, ROOT, rust_crates
 
 PAGES = [*ROOT.glob("*.md"), *(page for folder in ("docs", "examples") for page in (ROOT / folder).rglob("*.md"))]
-PAGES += [ROOT / "rust/README.md", ROOT / "tests/README.md"]
+PAGES += [*ROOT.glob("rust/*.md"), ROOT / "tests/README.md"]
 
 # The theme downloads Mermaid from a CDN for every page that has such a diagram.
 MERMAID = re.compile(r"^[ >]*(```|~~~)+[ {.]*mermaid|class=[\"']mermaid", re.MULTILINE)
