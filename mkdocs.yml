@@ -59,11 +59,8 @@ nav:
       - operating/schema-registry.md
       - operating/dead-letters.md
       - operating/monitoring.md
-      - operating/slow-parts.md
       - operating/scaling.md
       - operating/restart-and-upgrade.md
-      - operating/backup.md
-      - operating/restore.md
       - operating/recovery.md
   - Concepts:
       - concepts/how-it-works.md
@@ -86,7 +83,6 @@ nav:
       - reference/control-api.md
       - reference/chronik.md
       - reference/chronik-server.md
-      - reference/repair.md
       - reference/settings.md
       - reference/test-defaults.md
       - reference/metrics.md
@@ -97,6 +93,10 @@ nav:
       - reference/platforms.md
       - reference/benchmarks.md
       - reference/versioning.md
+      - Shortcuts:
+          - operating/restore.md
+          - operating/slow-parts.md
+          - reference/repair.md
   - Internals:
       - repository/rust/README.md
       - internals/data-format.md

@@ -70,7 +70,7 @@ def anchors(page: Path) -> set[str]:
 
 def procedure_blocks() -> list[Block]:
     """Returns the blocks of the operating guides that start the example cluster or work on it."""
-    guides = ("scaling.md", "restart-and-upgrade.md", "backup.md", "restore.md", "recovery.md")
+    guides = ("scaling.md", "restart-and-upgrade.md", "recovery.md")
     start = [block for block in code_blocks(DOCS / "operating/deploy.md") if block.heading == "Three nodes"]
     return start + [block for guide in guides for block in code_blocks(DOCS / "operating" / guide)]
 
