@@ -101,6 +101,7 @@ nav:
       - repository/rust/README.md
       - internals/data-format.md
       - repository/rust/DELETIONS.md
+      - repository/rust/LIMITS.md
       - repository/rust/TESTING.md
       - repository/tests/README.md
       - repository/CONTRIBUTING.md

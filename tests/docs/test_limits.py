@@ -1,4 +1,4 @@
-"""The values in docs/reference/limits.md are those of the constants in the Rust source."""
+"""The values in docs/reference/limits.md and rust/LIMITS.md are those of the constants in the Rust source."""
 
 import re
 from pathlib import Path
@@ -6,14 +6,14 @@ from pathlib import Path
 ROOT = Path(__file__).parents[2]
 UNITS = {"": 1, "bytes": 1, "ms": 1, "KiB": 1 << 10, "MiB": 1 << 20, "GiB": 1 << 30}
 
-# Maps each row of the page to the location of a `limits.rs` (`crate` or `crate/module`) and an expression over its
+# Maps each row of the pages to the location of a `limits.rs` (`crate` or `crate/module`) and an expression over its
 # constants.
 ROWS = {
     "Nodes": "metadata BROKERS_MAX",
     "Named listeners of a node": "metadata LISTENERS_PER_BROKER_MAX",
     "Topics": "metadata TOPICS_MAX",
     "Partitions": "metadata PARTITIONS_MAX",
-    "Distinct replica sets in [pending deletions](../operating/recovery.md#pending-deletion)": (
+    "Distinct replica sets in [pending deletions](../docs/operating/recovery.md#pending-deletion)": (
         "metadata PENDING_QUORUMS_MAX"
     ),
     "Partitions of a topic": "metadata PARTITIONS_PER_TOPIC_MAX",
@@ -31,7 +31,7 @@ ROWS = {
     "HTTP connections of the web UI or metrics port": "node HTTP_CONNECTIONS_MAX",
     "HTTP connections of a Schema Registry port": "node REGISTRY_CONNECTIONS_MAX",
     "Request bodies that an HTTP port holds": "http BODIES_BYTES_MAX",
-    "Request bodies of one [client](#shares-of-the-schema-registry)": "http BODIES_BYTES_PER_CLIENT_MAX",
+    "Request bodies of one client": "http BODIES_BYTES_PER_CLIENT_MAX",
     "Unsent responses of an HTTP port": "http RESPONSES_BYTES_MAX",
     "Unsent responses of one client": "http RESPONSES_BYTES_PER_CLIENT_MAX",
     "HTTP body or response that these limits do not count": "http UNCOUNTED_BYTES_MAX",
@@ -99,7 +99,7 @@ ROWS = {
     "Parsed references that a node caches for further schemas": "schema MAX_CACHED_IMPORT_BYTES",
     "Whole registry request, including its check and its waits": "http REGISTRY_TIMEOUT_MS",
     "Requests that a registry port runs at a time, except reads of one schema or setting": "http WORKERS_MAX",
-    "Concurrent registry requests of one [client](#shares-of-the-schema-registry)": "http WORKERS_PER_CLIENT_MAX",
+    "Concurrent registry requests of one client": "http WORKERS_PER_CLIENT_MAX",
     "Concurrent registry requests of one client for the subjects of one topic": "http WORKERS_PER_TOPIC_MAX",
     "Batches that a shard validates concurrently, per queue": "broker VALIDATIONS_MAX",
     "Batches of one topic that a shard validates concurrently": "broker VALIDATIONS_PER_TOPIC_MAX",
@@ -164,8 +164,9 @@ def evaluate(folder: str, expression: str) -> int:
 
 
 def test_documented_limits_match_the_rust_constants():
-    rows = re.findall(
-        r"^\| (.+?) \| (\d[\d,]*) ?(\w*) \|", (ROOT / "docs/reference/limits.md").read_text(), re.MULTILINE
-    )
+    # The last two sections, for the web UI and the timeline, have no entries in `ROWS`.
+    internal = (ROOT / "rust/LIMITS.md").read_text().partition("## Web UI")[0]
+    pages = (ROOT / "docs/reference/limits.md").read_text() + internal
+    rows = re.findall(r"^\| (.+?) \| (\d[\d,]*) ?(\w*) \|", pages, re.MULTILINE)
     documented = [(name, int(number.replace(",", "")) * UNITS[unit]) for name, number, unit in rows]
-    assert documented == [(name, evaluate(*source.split(" ", 1))) for name, source in ROWS.items()]
+    assert sorted(documented) == sorted((name, evaluate(*source.split(" ", 1))) for name, source in ROWS.items())
