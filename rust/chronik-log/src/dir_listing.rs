@@ -1,9 +1,9 @@
 //! Lists a partition's directory and classifies its files by name.
 
 use crate::compaction::{self, MANIFEST_FILE};
-use crate::disk::Disk;
+use crate::disk::{Disk, TEMPORARY_SUFFIX};
 use crate::error::LogError;
-use crate::snapshot::{self, TEMPORARY_SUFFIX};
+use crate::snapshot;
 use crate::state::STATE_FILE;
 use crate::{Index, SetAsideReason, index_file, segment};
 
@@ -48,10 +48,4 @@ impl DirListing {
         names.snapshots.sort_unstable();
         Ok(names)
     }
-}
-
-/// Removes the generation from the name of a replica's directory. That name is TOPIC-PARTITION, and then has the
-/// generation unless it is 0.
-pub(crate) fn partition_of_directory(dir: &str) -> &str {
-    dir.match_indices('-').nth(1).map_or(dir, |(end, _)| &dir[..end])
 }

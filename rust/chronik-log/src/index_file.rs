@@ -29,12 +29,11 @@ use chronik_wire::codec::{DecodeError, Reader};
 use chronik_wire::crc::crc32c;
 use chronik_wire::types::Offset;
 
-use crate::dir_listing::partition_of_directory;
 use crate::disk::{Disk, DiskError, DiskFile};
 use crate::entry::{ENTRY_HEADER_BYTES, EntryHeader};
 use crate::error::LogError;
 use crate::limits::INDEX_HEAD_BYTES_MAX;
-use crate::segment_header::{SegmentHeader, SegmentId, file_stem, parse_file_stem};
+use crate::segment_header::{SegmentHeader, SegmentId, file_stem, parse_file_stem, partition_of_directory};
 use crate::terms::TermStart;
 use crate::{Index, Term, checksummed};
 

@@ -73,6 +73,7 @@ mod batch_header;
 mod checksummed;
 pub mod compaction;
 mod config;
+mod corrupt_part;
 mod dir_listing;
 pub mod disk;
 mod entry;
@@ -114,6 +115,7 @@ mod write_times;
 pub use chronik_wire::types::Offset;
 
 pub use config::LogConfig;
+pub use corrupt_part::CorruptPart;
 pub use disk::{
     BitFlip, ColdBytes, Disk, DiskError, DiskFault, DiskFile, DiskFullCause, DiskImage, FaultPlan, FileDisk,
     FileScope, LinkState, MemDisk, ReadOnlyDisk, UnsyncedPolicy,
@@ -126,8 +128,8 @@ pub use identity::{
     InitialMembers, NodeIdentity, StoredLevels, read_identity, read_levels, read_owner, verify_identity,
 };
 pub use log::{
-    CorruptPart, EntryAddress, FoundBatch, PartitionLog, PinnedLog, ReadResult, RecoveryReport,
-    SALVAGED_GENERATION_MIN, Salvage,
+    EntryAddress, FoundBatch, PartitionLog, PinnedLog, ReadResult, RecoveryReport, SALVAGED_GENERATION_MIN,
+    Salvage,
 };
 pub use merge::MergedLog;
 pub use position::{Index, Term};

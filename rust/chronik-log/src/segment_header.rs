@@ -87,3 +87,9 @@ pub(crate) fn parse_file_stem(stem: &str) -> Option<(u64, Index)> {
     let (generation, first_index) = stem.split_once('-')?;
     Some((u64::from_str_radix(generation, 16).ok()?, Index(first_index.parse().ok()?)))
 }
+
+/// Removes the generation from the name of a replica's directory. That name is TOPIC-PARTITION, and then has the
+/// generation unless it is 0.
+pub(crate) fn partition_of_directory(dir: &str) -> &str {
+    dir.match_indices('-').nth(1).map_or(dir, |(end, _)| &dir[..end])
+}

@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use crate::compaction::PrefixCheck;
-use crate::disk::Disk;
+use crate::disk::{Disk, TEMPORARY_SUFFIX};
 use crate::entry::{ENTRY_HEADER_BYTES, EntryHeader};
 use crate::error::LogError;
 use crate::index_file::{self, IndexFile, IndexPoint, SegmentSummary};
@@ -13,7 +13,7 @@ use crate::limits::SCAN_WINDOW_BYTES;
 use crate::reader::{ReadFault, SegmentReader};
 use crate::segment;
 use crate::segment_header::{SEGMENT_HEADER_BYTES, SegmentHeader, SegmentId};
-use crate::snapshot::{self, PendingSnapshot, SnapshotMetadata, SnapshotWriter, TEMPORARY_SUFFIX};
+use crate::snapshot::{self, PendingSnapshot, SnapshotMetadata, SnapshotWriter};
 use crate::{CorruptPart, Index};
 
 /// A job that indexes or verifies one file. It may be dropped at any time; recovery then removes its

@@ -12,7 +12,7 @@ use bytes::{BufMut, Bytes};
 use chronik_wire::codec::DecodeError;
 use chronik_wire::types::Offset;
 
-use crate::disk::Disk;
+use crate::disk::{Disk, TEMPORARY_SUFFIX};
 use crate::error::LogError;
 use crate::limits::SNAPSHOT_BYTES_MAX;
 use crate::{Index, Term, checksummed};
@@ -21,9 +21,6 @@ const MAGIC: [u8; 8] = *b"CHRONSNP";
 const HEADER_BYTES: usize = 68;
 const PREFIX: &str = "snapshot-";
 const SUFFIX: &str = ".bin";
-
-/// The suffix of files that are still being written. Recovery removes such files.
-pub(crate) const TEMPORARY_SUFFIX: &str = ".tmp";
 
 /// A replica's state after it applied the entry at `index`.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -21,10 +21,9 @@ use chronik_wire::crc::crc32c;
 use chronik_wire::types::Offset;
 
 use crate::checksummed::BitErrors;
-use crate::disk::{Disk, DiskError, DiskFile};
+use crate::disk::{Disk, DiskError, DiskFile, TEMPORARY_SUFFIX};
 use crate::error::LogError;
 use crate::last_segment::{LastSegment, RECORD_END};
-use crate::snapshot::TEMPORARY_SUFFIX;
 use crate::{Index, Term};
 
 /// Raft's hard state. The default is the state of a member that has never voted.

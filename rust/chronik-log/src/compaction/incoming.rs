@@ -13,11 +13,10 @@ use chronik_wire::types::Offset;
 
 use super::manifest::{Manifest, PrefixFileMetadata, index_file_name};
 use super::prefix::{Prefix, PrefixFile, scan_file};
-use crate::disk::{Disk, DiskFile};
+use crate::disk::{Disk, DiskFile, TEMPORARY_SUFFIX};
 use crate::error::LogError;
 use crate::reader::ReadFault;
 use crate::segment::Segment;
-use crate::snapshot::TEMPORARY_SUFFIX;
 
 /// A byte position in a compacted prefix. `up_to` and `tombstones_below` together are the id in the name of the file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

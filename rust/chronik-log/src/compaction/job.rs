@@ -17,11 +17,10 @@ use super::oversized::OversizedBatch;
 use super::prefix::PrefixFile;
 use super::sources::{NextEntry, SourceCursor, SourceFile};
 use super::writer::{Destination, PrefixWriter};
-use crate::disk::Disk;
+use crate::disk::{Disk, TEMPORARY_SUFFIX};
 use crate::entry::EntryHeader;
 use crate::error::LogError;
 use crate::limits::COMPACTION_IO_BYTES;
-use crate::snapshot::TEMPORARY_SUFFIX;
 use crate::terms::TermStart;
 
 /// The bounds of a pass, and the progress of its installed parts. It is not stored: after a restart, a new pass

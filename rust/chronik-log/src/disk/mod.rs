@@ -52,6 +52,9 @@ pub use open_files::limit_open_files;
 pub(crate) use platform::is_out_of_descriptors;
 pub use read_only::ReadOnlyDisk;
 
+/// The suffix of files that are still being written. Recovery removes such files.
+pub(crate) const TEMPORARY_SUFFIX: &str = ".tmp";
+
 /// The hard link state of an open file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LinkState {

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use super::error::is_directory_sync_unsupported;
 use super::open_files::{Descriptor, open_directory, retry_if_out_of_descriptors};
 use super::{DiskError, LinkState, platform};
-use crate::snapshot::TEMPORARY_SUFFIX;
+use crate::disk::TEMPORARY_SUFFIX;
 
 /// Returns the hard link state of `file`, which was opened as `path`.
 pub(super) fn hard_link_state(file: &File, path: &Path) -> io::Result<LinkState> {

@@ -25,7 +25,7 @@ pub(super) fn read(
 ) -> Result<Bytes, DiskError> {
     let available = usize::try_from(length.saturating_sub(position)).unwrap_or(usize::MAX);
     let (at_least, at_most) = (*requested.start(), *requested.end());
-    match read_direct(path, position, at_least.max(at_most).min(available)) {
+    match retry_if_out_of_descriptors(|| read_direct(path, position, at_least.max(at_most).min(available))) {
         Ok(bytes) if bytes.len() >= at_least => return Ok(bytes),
         // The normal read completes a short read, or reports the end of the file.
         Ok(_) => {}

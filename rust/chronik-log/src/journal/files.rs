@@ -9,10 +9,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::format::{self, CHECKPOINT_BYTES, Checkpoint, SECTOR_BYTES, SectorEncoder};
-use crate::disk::{Disk, DiskError, DiskFile};
+use crate::disk::{Disk, DiskError, DiskFile, TEMPORARY_SUFFIX};
 use crate::error::LogError;
 use crate::limits::{DIRECT_IO_ALIGNMENT_BYTES, JOURNAL_IO_BYTES_MAX};
-use crate::snapshot::TEMPORARY_SUFFIX;
 
 const DIR: &str = "node";
 const RING: &str = "journal";

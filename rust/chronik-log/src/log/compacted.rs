@@ -17,11 +17,11 @@ use crate::compaction::{
     CompactionDone, IncomingPrefix, MANIFEST_FILE, Manifest, Pass, Prefix, PrefixPosition, index_file_name,
     job_manifest_name, write_manifest,
 };
+use crate::disk::TEMPORARY_SUFFIX;
 use crate::error::LogError;
 use crate::limits::PREFIX_CHUNK_BYTES_MAX;
 use crate::segment::Segment;
 use crate::segment_header::SegmentId;
-use crate::snapshot::TEMPORARY_SUFFIX;
 
 /// The log's compacted prefix, if it has one, and the prefix that is being received from another replica.
 #[derive(Debug)]

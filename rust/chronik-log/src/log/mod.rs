@@ -54,7 +54,7 @@ use crate::{Index, WriteTimes};
 pub use kafka_read::{FoundBatch, ReadResult};
 pub use pin::PinnedLog;
 pub use recovery_report::RecoveryReport;
-pub use repair::{CorruptPart, EntryAddress};
+pub use repair::EntryAddress;
 pub use salvage::{SALVAGED_GENERATION_MIN, Salvage};
 
 /// The log of one partition, which serves as both its Raft log and its Kafka log.

@@ -19,7 +19,7 @@ use crate::limits::LOOKUP_WINDOW_BYTES;
 use crate::reader::SegmentReader;
 use crate::scrub_job::{ScrubFile, ScrubJob};
 use crate::segment_header::SegmentId;
-use crate::{Index, Term};
+use crate::{CorruptPart, Index, Term};
 
 /// Identifies the same entry on every replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,17 +32,6 @@ coded_enum!(EntryAddress, "entry address" {
     0 => Segment { index, term },
     1 => Compacted { prefix, number, position },
 });
-
-/// The first invalid part of a file with records.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum CorruptPart {
-    /// The file's header, which should be these bytes.
-    FileHeader(Bytes),
-    /// The entry of a segment.
-    Entry { position: u64, index: Index, base_offset: Offset },
-    /// The entry of a compacted file.
-    CompactedEntry { position: u64 },
-}
 
 impl PartitionLog {
     /// Returns the entry to request from another replica, or `None` if the repair needs none.

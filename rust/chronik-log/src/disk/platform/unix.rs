@@ -8,7 +8,7 @@ use std::path::Path;
 use bytes::Bytes;
 use rustix::io::Errno;
 
-use super::{Links, VolumeSpace};
+use super::file_system::{Links, VolumeSpace};
 use crate::limits::VECTORED_CHUNKS_MAX;
 
 /// Creates a directory that only its owner can access.
@@ -151,11 +151,10 @@ pub(crate) fn read_from_page_cache(_: &File, _: &mut Vec<u8>, _: u64) -> Option<
 pub(crate) fn read_direct(path: &Path, position: u64, length: usize) -> io::Result<Bytes> {
     use rustix::fs::{Mode, OFlags};
 
-    use crate::disk::open_files::retry_if_out_of_descriptors;
     use crate::limits::DIRECT_IO_ALIGNMENT_BYTES as ALIGNMENT;
 
     let flags = OFlags::RDONLY | OFlags::CLOEXEC | OFlags::DIRECT;
-    let file = retry_if_out_of_descriptors(|| Ok(rustix::fs::open(path, flags, Mode::empty())?))?;
+    let file = rustix::fs::open(path, flags, Mode::empty())?;
     let skipped = (position % ALIGNMENT as u64) as usize;
     let aligned_length = (skipped + length).next_multiple_of(ALIGNMENT);
     let mut buffer = vec![0_u8; aligned_length + ALIGNMENT];

@@ -24,7 +24,7 @@ use windows_sys::Win32::Storage::FileSystem::{
     BY_HANDLE_FILE_INFORMATION, FILE_FLAG_BACKUP_SEMANTICS, GetDiskFreeSpaceExW, GetFileInformationByHandle,
 };
 
-use super::{Links, VolumeSpace};
+use super::file_system::{Links, VolumeSpace};
 use crate::limits::{SHARING_RETRY_PAUSES_MS, WRITE_BUFFER_BYTES};
 
 const DELETED_SUFFIX: &str = ".deleted";
