@@ -4,10 +4,7 @@
 use chronik_wire::codec::DecodeError;
 use chronik_wire::types::{NodeId, Offset, PartitionKey};
 
-/// Names a leader in a message for clients.
-pub(crate) fn leader_name(leader: &Option<NodeId>) -> String {
-    leader.map_or_else(|| "unknown".to_owned(), |node| format!("node {node}"))
-}
+use crate::ids::leader_name;
 
 /// An error from creating, inspecting or managing a replica.
 #[derive(Debug, thiserror::Error)]

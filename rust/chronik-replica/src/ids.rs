@@ -112,6 +112,11 @@ pub(crate) fn epoch_of(term: Term) -> LeaderEpoch {
     LeaderEpoch(i32::try_from(term.0).expect("a raft term fits Kafka's 31-bit leader epoch"))
 }
 
+/// Names a leader in a message for clients.
+pub(crate) fn leader_name(leader: &Option<NodeId>) -> String {
+    leader.map_or_else(|| "unknown".to_owned(), |node| format!("node {node}"))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

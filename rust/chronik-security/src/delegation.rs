@@ -10,8 +10,8 @@ use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use chronik_metadata::{DelegationToken, ScramCredential, ScramMechanism};
 use ring::{digest, hmac};
 
+use crate::mechanism::Mechanism;
 use crate::random::SecretRandom;
-use crate::sasl::Mechanism;
 use crate::sasl::scram::{ITERATIONS, credential_from_password};
 
 /// The cluster's `delegation.token.secret.key`. Changing it invalidates all existing tokens.

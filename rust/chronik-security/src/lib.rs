@@ -14,6 +14,7 @@ mod delegation;
 mod jaas;
 mod limits;
 mod listener_options;
+mod mechanism;
 mod operation;
 mod principal;
 mod printable;
@@ -30,6 +31,7 @@ pub use address_range::AddressRange;
 pub use delegation::{DelegationKey, encode_token_id, hmac_digest};
 pub use jaas::parse_plain_users;
 pub use listener_options::{get_listener_override, resolve_listener_option, resolve_mechanism_option};
+pub use mechanism::Mechanism;
 pub use operation::{CLUSTER_NAME, Operation, ResourceType};
 pub use principal::{DistinguishedName, MappingError, PrincipalRules, is_outdated_principal};
 pub use printable::Printable;
@@ -38,9 +40,7 @@ pub use random::SecretRandom;
 pub use sasl::scram::{
     ITERATIONS, credential_from_password, credential_from_salted_password, decoy_credential, salted_password,
 };
-pub use sasl::{
-    AuthenticationError, Credentials, Mechanism, PasswordCache, SaslExchange, SaslStep, StoredCredential,
-};
+pub use sasl::{AuthenticationError, Credentials, PasswordCache, SaslExchange, SaslStep, StoredCredential};
 pub use secret::Secret;
 pub use shared_secret::SharedSecret;
 pub use token::{

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::sasl::Mechanism;
+use crate::mechanism::Mechanism;
 
 /// Returns the value of a key for a listener: the listener's override if it has one, or else the broker-wide
 /// value.

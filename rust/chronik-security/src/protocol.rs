@@ -5,7 +5,7 @@ use std::fmt;
 
 use crate::jaas::parse_plain_users;
 use crate::listener_options::{resolve_listener_option, resolve_mechanism_option};
-use crate::sasl::Mechanism;
+use crate::mechanism::Mechanism;
 use crate::secret::Secret;
 use crate::token::{KeySourceOpener, TokenRules};
 

@@ -178,7 +178,7 @@ pub enum GateErrorKind {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "cannot confirm that the read is up to date: {kind}; last known leader: {}",
-    crate::error::leader_name(.leader)
+    crate::ids::leader_name(.leader)
 )]
 pub struct GateError {
     pub kind: GateErrorKind,

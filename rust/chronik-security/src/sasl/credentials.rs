@@ -2,7 +2,8 @@
 
 use chronik_metadata::{DelegationToken, ScramCredential, ScramMechanism};
 
-use super::{Mechanism, PasswordCache};
+use super::PasswordCache;
+use crate::mechanism::Mechanism;
 use crate::secret::Secret;
 use crate::token::TokenRules;
 

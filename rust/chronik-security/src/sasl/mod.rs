@@ -2,18 +2,18 @@
 
 mod bearer;
 mod credentials;
-mod mechanism;
 mod password_cache;
 mod plain;
 pub(crate) mod scram;
 mod step;
 
 pub use self::credentials::{Credentials, StoredCredential};
-pub use self::mechanism::Mechanism;
 pub use self::password_cache::PasswordCache;
 pub use self::step::{AuthenticationError, SaslStep};
 use bearer::BearerExchange;
 use scram::ScramExchange;
+
+use crate::mechanism::Mechanism;
 
 /// The broker's side of one SASL exchange.
 #[derive(Debug)]

@@ -60,9 +60,9 @@ impl PasswordCache {
 
 #[cfg(test)]
 mod tests {
-    use super::super::Mechanism;
     use super::super::scram::credential_from_password;
     use super::*;
+    use crate::mechanism::Mechanism;
 
     #[test]
     fn cache_hits_only_for_the_verified_password_of_the_current_credential() {

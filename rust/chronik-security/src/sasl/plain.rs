@@ -2,7 +2,8 @@
 //! configuration has no password for the user, the password is checked against the user's SCRAM credentials.
 
 use super::scram::verify_password;
-use super::{AuthenticationError, Credentials, Mechanism, SaslStep};
+use super::{AuthenticationError, Credentials, SaslStep};
+use crate::mechanism::Mechanism;
 
 /// Authenticates a message of the form `[authorization id] NUL user NUL password`.
 pub(super) fn authenticate(

@@ -17,7 +17,8 @@ use chronik_metadata::ScramCredential;
 use ring::{digest, hmac, pbkdf2};
 use subtle::ConstantTimeEq;
 
-use super::{AuthenticationError, Credentials, Mechanism, SaslStep};
+use super::{AuthenticationError, Credentials, SaslStep};
+use crate::mechanism::Mechanism;
 use crate::{USER, limits};
 
 /// The allowed iteration counts of a credential, as in Kafka.

@@ -18,8 +18,8 @@ use self::claims::Claims;
 pub use self::issuer::TokenIssuer;
 pub use self::keys::{KeySet, KeySource};
 use crate::listener_options::resolve_mechanism_option;
+use crate::mechanism::Mechanism;
 use crate::printable::Printable;
-use crate::sasl::Mechanism;
 
 /// The config key for the URL of the JWKS that verifies token signatures.
 pub const KEY_SET_URL: &str = "sasl.oauthbearer.jwks.endpoint.url";
