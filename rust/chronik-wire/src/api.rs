@@ -7,13 +7,12 @@
 use std::fmt;
 use std::ops::RangeInclusive;
 
-use crate::codec::{Field, Kind, Message};
+use crate::codec::{Field, HasResponse, Kind, Message};
 use crate::messages::*;
 
-/// A request body, with its API key and response type.
-pub trait Request: Message {
+/// A request body, with its API key.
+pub trait Request: HasResponse {
     const KEY: ApiKey;
-    type Response: Message;
 }
 
 /// Generates [`ApiKey`] and the [`Request`] implementations from rows of this form:
@@ -85,6 +84,9 @@ macro_rules! apis {
         $(
             impl Request for $request {
                 const KEY: ApiKey = ApiKey::$name;
+            }
+
+            impl HasResponse for $request {
                 type Response = $response;
             }
 

@@ -1,7 +1,7 @@
 //! The [`ErrorResponse`] trait, which builds a response that fails an entire request and lists the topics
 //! that a request refers to. Each implementation is in the file of its message.
 
-use crate::api::Request;
+use crate::codec::HasResponse;
 use crate::error_code::ErrorCode;
 use crate::types::TopicId;
 
@@ -74,7 +74,7 @@ impl RequestedTopics {
 }
 
 /// A request that can be failed as a whole with one error code.
-pub trait ErrorResponse: Request {
+pub trait ErrorResponse: HasResponse {
     /// Returns the topics that the request refers to. The default is none. Produce, Fetch and Metadata are
     /// among those that keep the default, because the broker extracts their topics itself.
     fn requested_topics(&self, _version: i16) -> RequestedTopics {

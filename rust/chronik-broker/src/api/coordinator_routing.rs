@@ -233,7 +233,7 @@ impl Context {
     /// the pinned address, a group whose coordinator is on another node is forwarded there:
     /// `single_group_request` builds the request and `groups_of_response` takes the description from the
     /// response.
-    pub(crate) async fn describe_groups<Q: ErrorResponse + Clone, G: Field>(
+    pub(crate) async fn describe_groups<Q: Request + ErrorResponse + Clone, G: Field>(
         &self,
         group_ids: Vec<String>,
         single_group_request: impl Fn(String) -> Q,
@@ -317,7 +317,7 @@ impl Context {
 
     /// Handles a request for one group at the local coordinator or, on the pinned address, by forwarding it
     /// to the coordinator's node.
-    pub(crate) async fn handle_group_request<Q: ErrorResponse + Clone>(
+    pub(crate) async fn handle_group_request<Q: Request + ErrorResponse + Clone>(
         self,
         group: String,
         request: Q,
@@ -332,7 +332,7 @@ impl Context {
 
     /// Like [`Context::handle_group_request`], for a request that waits for other members. That wait ends when the client
     /// disconnects, so that a LeaveGroup request behind it can run.
-    pub(crate) async fn handle_rebalance_request<Q: ErrorResponse + Clone>(
+    pub(crate) async fn handle_rebalance_request<Q: Request + ErrorResponse + Clone>(
         mut self,
         group: String,
         request: Q,
@@ -355,7 +355,7 @@ impl Context {
     ///
     /// If the result is unknown, the response has COORDINATOR_NOT_AVAILABLE, as when a write times out at Kafka's
     /// coordinator. Only the client may send the request again.
-    pub(crate) async fn forward_if_pinned<K: CoordinatorKind, Q: ErrorResponse + Clone>(
+    pub(crate) async fn forward_if_pinned<K: CoordinatorKind, Q: Request + ErrorResponse + Clone>(
         &self,
         name: &str,
         request: &Q,

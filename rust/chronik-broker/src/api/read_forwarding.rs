@@ -25,7 +25,7 @@ use crate::shard::metadata::lookup::find_partition;
 use crate::state::runtime::LocalFuture;
 
 /// A request whose partitions are independent, so that different nodes can serve them.
-pub(crate) trait PartitionLookups: ErrorResponse + 'static {
+pub(crate) trait PartitionLookups: Request + ErrorResponse + 'static {
     /// Moves the partitions for which `route` returns a node into one request per node.
     fn split_off(&mut self, route: impl Fn(&str, i32) -> Option<NodeId>) -> BTreeMap<NodeId, Self>;
 

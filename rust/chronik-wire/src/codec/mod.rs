@@ -105,3 +105,8 @@ pub trait Message: Field + Clone + std::fmt::Debug + PartialEq + Default {
         self.write(writer, Layout::new(version, Self::FLEXIBLE_FROM))
     }
 }
+
+/// A request body, with its response type. The table in [`api`](crate::api) pairs them.
+pub trait HasResponse: Message {
+    type Response: Message;
+}

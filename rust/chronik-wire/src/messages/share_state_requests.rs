@@ -1,11 +1,11 @@
 //! A common interface for the five APIs of the share coordinator. Each request lists partitions grouped by
 //! topic, and each response has one result per partition.
 
-use crate::api::Request;
+use crate::codec::HasResponse;
 use crate::types::TopicId;
 
 /// A request to the share coordinator about the state of share partitions.
-pub trait ShareStateRequest: Request {
+pub trait ShareStateRequest: HasResponse {
     /// The request data for one partition.
     type PartitionRequest;
     /// The result for one partition.

@@ -5,6 +5,7 @@ use std::future::Future;
 
 #[cfg(feature = "mutants")]
 use chronik_mutants::{Mutant, is_injected};
+use chronik_wire::api::Request;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::error_response::ErrorResponse;
 
@@ -14,7 +15,7 @@ use crate::api::request::{Context, HandlerResult};
 use crate::state::connection::CloseReason;
 
 /// How a request type is authorized. The default methods allow everything.
-pub(crate) trait AuthorizableRequest: ErrorResponse {
+pub(crate) trait AuthorizableRequest: Request + ErrorResponse {
     /// Authorizes the request as a whole.
     fn authorize(&self, _version: i16, _permissions: &Permissions) -> AuthorizationResult {
         Ok(())

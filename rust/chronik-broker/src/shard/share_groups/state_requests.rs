@@ -5,6 +5,7 @@ use chronik_coordinator::share::{
     ShareCall, SharePartitionState, ShareReply, ShareResponse, ShareSummary, from_wire_batches,
     to_wire_batches,
 };
+use chronik_wire::api::Request;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::delete_share_group_state as delete;
 use chronik_wire::messages::initialize_share_group_state as initialize;
@@ -22,7 +23,7 @@ use chronik_wire::types::{LeaderEpoch, Offset};
 const INVALID_START_OFFSET: Offset = Offset(i64::MIN);
 
 /// An inter-broker request for share-partition state that maps to calls of the share coordinator.
-pub(crate) trait StateRequest: ShareStateRequest {
+pub(crate) trait StateRequest: Request + ShareStateRequest {
     /// Converts one partition of the request to its partition index and the coordinator call.
     fn to_call(partition_data: Self::PartitionRequest) -> (i32, ShareCall);
 
