@@ -28,10 +28,10 @@ use crate::network::admission::ConnectionLimiter;
 use crate::network::kafka_listeners::ListenerKind;
 use crate::network::ports::BoundPort;
 use crate::peers::tcp::{Peers, PeersConfig, directory};
-use crate::shard::Shard;
 use crate::shard::hosted::{HostedNode, NodePlan};
-use crate::shard::port::ShardPort;
+use crate::shard::port::NodePort;
 use crate::shard::sync_delay::SyncDelay;
+use crate::shard::{Shard, ShardPort};
 use crate::system::random::os_random_u64;
 use crate::telemetry::logs::{NodeLog, report_suppressed_lines};
 use crate::telemetry::progress;
@@ -187,7 +187,7 @@ impl NodeSetup {
             sync_delay: self.sync_delay.subscribe(),
             counters: self.counters.clone(),
             log: Arc::clone(&self.log),
-            shards: Arc::clone(shards),
+            shards: shards.iter().map(|port| Arc::clone(port) as Arc<dyn NodePort>).collect(),
         }
     }
 }

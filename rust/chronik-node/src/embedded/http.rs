@@ -15,7 +15,7 @@ use crate::error::NodeError;
 use crate::listeners::http::{HttpListener, RunningNode};
 use crate::listeners::http_thread::SiteConfig;
 use crate::network::kafka_listeners::ListenerKind;
-use crate::shard::port::ShardPort;
+use crate::shard::ShardPort;
 use crate::system::clock::Clock;
 use crate::telemetry::logs::NodeLog;
 

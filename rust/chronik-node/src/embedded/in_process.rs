@@ -16,7 +16,7 @@ use super::error::ClusterError;
 use super::nodes::{known_leader, live_states_on_shard};
 use super::pending_response::{NoResponse, PendingResponse, response_channel};
 use super::requests::concat_chunks;
-use crate::shard::port::ShardEvent;
+use crate::shard::ShardEvent;
 
 impl Cluster {
     /// Returns the node that is most likely to have current metadata: the controller if it is live, and

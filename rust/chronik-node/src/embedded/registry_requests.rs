@@ -18,7 +18,7 @@ use super::Cluster;
 use super::error::{ClusterError, timeout_error};
 use super::nodes::known_leader;
 use crate::limits;
-use crate::shard::port::{ShardEvent, ShardPort};
+use crate::shard::{ShardEvent, ShardPort};
 
 impl Cluster {
     /// Executes a request of the REST API at the controller, or else at the first live node. `target` is the

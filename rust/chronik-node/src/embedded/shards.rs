@@ -11,8 +11,8 @@ use chronik_broker::{Broker, LocalFuture};
 use super::error::{ClusterError, timeout_error};
 use crate::launch;
 use crate::limits;
-use crate::shard::Shard;
-use crate::shard::port::{ShardPort, ShardReply};
+use crate::shard::port::ShardReply;
+use crate::shard::{Shard, ShardPort};
 
 /// The shards of one cluster.
 pub(super) struct Shards {

@@ -16,7 +16,7 @@ use tokio::runtime::Handle;
 
 use super::http_thread::{HttpThread, ServedPort, SiteConfig};
 use crate::network::ports::BoundPort;
-use crate::shard::port::{ShardEvent, ShardPort};
+use crate::shard::{ShardEvent, ShardPort};
 use crate::system::clock::Clock;
 use crate::telemetry::log_output;
 use crate::telemetry::logs::LogScope;

@@ -24,9 +24,8 @@ use crate::network::connection;
 use crate::network::kafka_listeners::ListenerKind;
 use crate::network::open_connections::Registration;
 use crate::network::ports::ListeningPort;
-use crate::shard::Shard;
 use crate::shard::hosted::HostedNode;
-use crate::shard::port::ShardEvent;
+use crate::shard::{Shard, ShardEvent};
 use crate::{limits, platform};
 
 static NEXT_CONNECTION_ID: AtomicU64 = AtomicU64::new(1);

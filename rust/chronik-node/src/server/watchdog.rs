@@ -9,7 +9,7 @@ use std::sync::{Arc, Weak};
 use chronik_replica::{DiskMonitor, DiskWork};
 
 use crate::limits;
-use crate::shard::port::{ShardEvent, ShardPort};
+use crate::shard::{ShardEvent, ShardPort};
 use crate::system::clock::Clock;
 use crate::telemetry::logs::{LogScope, NodeLog};
 

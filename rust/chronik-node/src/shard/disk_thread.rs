@@ -12,7 +12,7 @@ use chronik_replica::{LogSync, LogSyncResult, SyncJob, SyncReport};
 use chronik_wire::types::NodeId;
 use parking_lot::Mutex;
 
-use super::port::{ShardEvent, ShardPort};
+use super::port::{NodeEvent, NodePort};
 use super::sync_pool::SyncPool;
 use crate::limits;
 use crate::telemetry::stats::IoCounters;
@@ -45,12 +45,12 @@ struct DiskThread {
 struct ReportSender {
     node: NodeId,
     incarnation: u64,
-    port: Arc<ShardPort>,
+    port: Arc<dyn NodePort>,
 }
 
 impl ReportSender {
     fn send(&self, report: SyncReport) {
-        self.port.send(ShardEvent::Synced { node: self.node, incarnation: self.incarnation, report });
+        self.port.send(NodeEvent::Synced { node: self.node, incarnation: self.incarnation, report });
     }
 }
 
@@ -59,7 +59,7 @@ impl DiskThreads {
     pub(crate) fn start(
         node: NodeId,
         incarnation: u64,
-        port: Arc<ShardPort>,
+        port: Arc<dyn NodePort>,
         counters: &Arc<IoCounters>,
         journal_writer: Option<&JournalWriter>,
     ) -> std::io::Result<DiskThreads> {

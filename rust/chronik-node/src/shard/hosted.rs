@@ -23,7 +23,7 @@ use super::disk_thread::{DiskThreads, JournalWriter};
 use super::heap::HeapPeaks;
 use super::log_thread::LogThread;
 use super::peer_routes::{Lanes, MainConnections};
-use super::port::{HostSender, ShardPort};
+use super::port::{HostSender, NodePort};
 use super::sync_delay::{self, SyncDelay};
 use crate::client_security::ClientSecurity;
 use crate::network::open_connections::OpenConnections;
@@ -52,7 +52,7 @@ pub(crate) struct NodePlan {
     /// The destination of the node's log lines.
     pub(crate) log: Arc<NodeLog>,
     /// The ports of all shards of the process, by index.
-    pub(crate) shards: Arc<[Arc<ShardPort>]>,
+    pub(crate) shards: Arc<[Arc<dyn NodePort>]>,
 }
 
 /// The reason why a node could not be started on a shard.
@@ -100,7 +100,7 @@ pub(crate) struct HostedNode {
     has_heap_peak: Cell<bool>,
     /// One thread per kind of background log task, started when its first task is due.
     log_threads: RefCell<BTreeMap<LogTaskKind, LogThread>>,
-    port: Arc<ShardPort>,
+    port: Arc<dyn NodePort>,
 }
 
 impl HostedNode {
@@ -122,7 +122,7 @@ impl HostedNode {
         let hosts = if plan.shards.len() == 1 {
             Hosts::single_shard(Rc::clone(&host))
         } else {
-            let sender = |port: &Arc<ShardPort>| -> Arc<dyn ShardSender> {
+            let sender = |port: &Arc<dyn NodePort>| -> Arc<dyn ShardSender> {
                 Arc::new(HostSender { node: plan.host.node, port: Arc::clone(port) })
             };
             Hosts::sharded(Rc::clone(&host), shard, plan.shards.iter().map(sender).collect())

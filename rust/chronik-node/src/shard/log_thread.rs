@@ -16,7 +16,7 @@ use chronik_replica::{DiskMonitor, LogTask};
 use chronik_wire::types::NodeId;
 
 use super::fair_yield::yield_if_fair;
-use super::port::{ShardEvent, ShardPort};
+use super::port::{NodeEvent, NodePort};
 use crate::limits;
 
 /// A handle to a log task thread. Dropping it abandons the running task after its current step, and joins the
@@ -32,7 +32,7 @@ pub(crate) struct LogThread {
 struct Worker {
     node: NodeId,
     incarnation: u64,
-    port: Arc<ShardPort>,
+    port: Arc<dyn NodePort>,
     background_tasks: Arc<BackgroundTasks>,
     pacer: Pacer,
     /// Never receives a value. It disconnects when the `LogThread` is dropped.
@@ -44,7 +44,7 @@ impl LogThread {
     pub(crate) fn start(
         node: NodeId,
         incarnation: u64,
-        port: Arc<ShardPort>,
+        port: Arc<dyn NodePort>,
         background_tasks: Arc<BackgroundTasks>,
         disk: Arc<DiskMonitor>,
     ) -> std::io::Result<LogThread> {
@@ -95,7 +95,7 @@ impl Worker {
                     self.background_tasks.set_compaction_progress(task.key(), None);
                 }
                 let Worker { node, incarnation, .. } = *self;
-                self.port.send(ShardEvent::LogTaskDone { node, incarnation, report });
+                self.port.send(NodeEvent::LogTaskDone { node, incarnation, report: Box::new(report) });
             }
             if self.keep_running.recv_timeout(pause) == Err(RecvTimeoutError::Disconnected) {
                 return false;

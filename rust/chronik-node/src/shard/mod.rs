@@ -34,12 +34,15 @@ use chronik_wire::types::NodeId;
 use tokio::sync::oneshot;
 
 use self::hosted::HostedNode;
-use self::port::{ShardEvent, ShardPort};
+use self::port::{Event, Port};
 pub(crate) use self::thread::ShardThread;
 use crate::shard::delayed::{DelayQueue, DelayedMessage};
 use crate::shard::links::{LinkDecision, Links};
 use crate::shard::peer_routes::LaneOutcome;
 use crate::system::clock::Clock;
+
+pub(crate) type ShardPort = Port<Shard>;
+pub(crate) type ShardEvent = Event<Shard>;
 
 /// How messages travel between nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -19,8 +19,9 @@ use chronik_transport::peers::SendMode;
 use tokio::time::{Instant, Sleep};
 
 use super::Shard;
+use super::ShardEvent;
 use super::hosted::HostedNode;
-use super::port::ShardEvent;
+use super::port::NodeEvent;
 use crate::limits;
 use crate::telemetry::turns;
 
@@ -74,21 +75,21 @@ impl Shard {
     fn handle_events(self: &Rc<Self>) {
         for event in self.port.take_events() {
             match event {
-                ShardEvent::Synced { node, incarnation, report } => {
+                ShardEvent::Node(NodeEvent::Synced { node, incarnation, report }) => {
                     if let Some(hosted) =
                         self.hosted_node(node).filter(|hosted| hosted.incarnation() == incarnation)
                     {
                         hosted.on_synced(report);
                     }
                 }
-                ShardEvent::LogTaskDone { node, incarnation, report } => {
+                ShardEvent::Node(NodeEvent::LogTaskDone { node, incarnation, report }) => {
                     if let Some(hosted) =
                         self.hosted_node(node).filter(|hosted| hosted.incarnation() == incarnation)
                     {
-                        hosted.on_log_task_done(report);
+                        hosted.on_log_task_done(*report);
                     }
                 }
-                ShardEvent::HostTask(node, task) => {
+                ShardEvent::Node(NodeEvent::HostTask(node, task)) => {
                     if let Some(hosted) = self.hosted_node(node) {
                         let _scope = hosted.scope.enter_log_scope();
                         task(&mut hosted.host.borrow_mut());

@@ -5,24 +5,60 @@
 //! if the peer sends nothing or reads nothing for the inactivity timeout, or if the peer opens an inbound
 //! connection with a new incarnation.
 
+use std::cell::Cell;
 use std::io;
 use std::rc::Rc;
 
+use chronik_transport::peers::SendQueue;
 use chronik_wire::types::NodeId;
+use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::addresses::AddressChange;
+use super::addresses::{AddressChange, AddressSource};
 use super::handshake::{Handshake, HandshakeError};
 use super::inactivity::wait_for_inactivity;
 use super::outbound::Outbound;
 use super::stream::PeerStream;
-use super::{Peers, dial};
+use super::{KnownPeer, Peers, dial};
 use crate::limits;
+use crate::shard::task_scope::TaskScope;
 use crate::system::polling::poll_only_when_woken;
 use crate::tls::ChainExpiry;
 
+impl Peers {
+    /// Starts dialing `peer` unless it is already known, and adds `address` to its candidate addresses.
+    /// `address` is empty if the peer has only a configured address.
+    pub(super) fn add_peer(
+        self: &Rc<Self>,
+        peer: NodeId,
+        source: AddressSource,
+        address: &str,
+        scope: &Rc<TaskScope>,
+    ) {
+        // Ignore an address equal to this node's own. It is valid only on the peer's machine, and dialing it
+        // would reach this node.
+        let address = if address == self.config.own_address { "" } else { address };
+        let mut all = self.known.borrow_mut();
+        if let Some(known) = all.get(&peer) {
+            known.outbound.record_address(source, address);
+            return;
+        }
+        let outbound = Outbound::new(
+            peer,
+            self.config.addresses.get(&peer).cloned(),
+            SendQueue::charged_to(&self.node_config, peer),
+        );
+        outbound.record_address(source, address);
+        scope.spawn(run(Rc::clone(&outbound), Rc::clone(self)));
+        all.insert(
+            peer,
+            KnownPeer { outbound, newest_inbound: watch::Sender::new(0), incarnation: Cell::default() },
+        );
+    }
+}
+
 /// Maintains the connection to a peer until [`Outbound::stop_dialer`] is called.
-pub(crate) async fn run(outbound: Rc<Outbound>, peers: Rc<Peers>) {
+async fn run(outbound: Rc<Outbound>, peers: Rc<Peers>) {
     tokio::select! {
         biased;
         () = outbound.ended.notified() => {}

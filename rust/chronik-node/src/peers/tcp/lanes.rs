@@ -26,10 +26,9 @@ use super::sender::Sender;
 use super::stream::PeerStream;
 use super::{Handshake, Peers, dial, inbound};
 use crate::limits;
-use crate::shard::Shard;
 use crate::shard::hosted::HostedNode;
 use crate::shard::peer_routes::{Lane, OpenLane};
-use crate::shard::port::ShardEvent;
+use crate::shard::{Shard, ShardEvent};
 use crate::system::descriptors;
 use crate::system::polling::poll_only_when_woken;
 

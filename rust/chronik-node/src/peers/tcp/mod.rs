@@ -27,6 +27,7 @@ mod outbound;
 mod secret;
 mod security;
 mod sender;
+mod start;
 mod stream;
 #[cfg(test)]
 mod testing;
@@ -42,20 +43,16 @@ use chronik_broker::BrokerConfig;
 use chronik_broker::PeerMessage;
 use chronik_log::{InitialMembers, StoredLevels};
 use chronik_transport::peers::SendMode;
-use chronik_transport::peers::SendQueue;
 use chronik_wire::level::LevelSupport;
 use chronik_wire::types::{DirectoryId, NodeId};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use self::addresses::AddressSource;
 use self::outbound::Outbound;
 use crate::limits;
-use crate::network::ports::ListeningPort;
 use crate::shard::Shard;
 use crate::shard::hosted::HostedNode;
 use crate::shard::peer_routes::MainConnections;
-use crate::shard::task_scope::TaskScope;
 use crate::telemetry::stats::IoCounters;
 pub(crate) use handshake::{ANY_NODE, Admission, Handshake, HandshakeError, hash_identifier};
 pub(crate) use security::PeerSecurity;
@@ -131,72 +128,6 @@ pub(crate) struct Peers {
 }
 
 impl Peers {
-    /// Starts dialing every initial peer and accepting connections on all `listeners`.
-    pub(crate) fn start(
-        config: PeersConfig,
-        node_config: Arc<BrokerConfig>,
-        listeners: Vec<ListeningPort>,
-        levels: watch::Receiver<StoredLevels>,
-        scope: &Rc<TaskScope>,
-        counters: Arc<IoCounters>,
-        shard: Weak<Shard>,
-    ) -> Rc<Peers> {
-        let peers = Rc::new(Peers {
-            known: RefCell::default(),
-            joining: RefCell::default(),
-            removed: RefCell::default(),
-            cluster_id: Cell::new(0),
-            initial_members: RefCell::default(),
-            inbound_open: Cell::new(0),
-            next_inbound_id: Cell::new(1),
-            started_at: Instant::now(),
-            levels,
-            config,
-            node_config,
-            counters,
-            shard: Weak::clone(&shard),
-        });
-        for (peer, address) in &peers.config.contacts {
-            peers.add_peer(*peer, AddressSource::OtherNodes, address, scope);
-        }
-        for peer in peers.config.addresses.keys() {
-            peers.add_peer(*peer, AddressSource::OtherNodes, "", scope);
-        }
-        for listener in listeners {
-            scope.spawn(inbound::run_accept_loop(
-                Rc::clone(&peers),
-                listener,
-                Rc::clone(scope),
-                Weak::clone(&shard),
-            ));
-        }
-        peers
-    }
-
-    /// Starts dialing `peer` unless it is already known, and adds `address` to its candidate addresses.
-    /// `address` is empty if the peer has only a configured address.
-    fn add_peer(self: &Rc<Self>, peer: NodeId, source: AddressSource, address: &str, scope: &Rc<TaskScope>) {
-        // Ignore an address equal to this node's own. It is valid only on the peer's machine, and dialing it
-        // would reach this node.
-        let address = if address == self.config.own_address { "" } else { address };
-        let mut all = self.known.borrow_mut();
-        if let Some(known) = all.get(&peer) {
-            known.outbound.record_address(source, address);
-            return;
-        }
-        let outbound = Outbound::new(
-            peer,
-            self.config.addresses.get(&peer).cloned(),
-            SendQueue::charged_to(&self.node_config, peer),
-        );
-        outbound.record_address(source, address);
-        scope.spawn(dialer::run(Rc::clone(&outbound), Rc::clone(self)));
-        all.insert(
-            peer,
-            KnownPeer { outbound, newest_inbound: watch::Sender::new(0), incarnation: Cell::default() },
-        );
-    }
-
     /// Closes both connections to `peer` and stops dialing it. Returns its state if it was known.
     fn forget_peer(&self, peer: NodeId) -> Option<KnownPeer> {
         self.joining.borrow_mut().remove(&peer);
