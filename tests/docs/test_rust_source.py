@@ -6,7 +6,7 @@ import subprocess
 import pytest
 
 from tests.support.paths import ROOT, rust_crates
-from tests.support.rust_imports import Crate, cycles_in
+from tests.support.rust_imports import Crate
 
 TEST_FILE = re.compile(r"tests/[\w/{},]+\.(?:rs|py)")
 
@@ -63,40 +63,30 @@ PRODUCT_CRATES = [folder.name for folder in rust_crates() if folder.parent == RO
 # Types whose methods are spread over child modules. Such a child module may import its parent even though the parent
 # imports a field's type from it.
 SPLIT_TYPES = {"chronik-replica": ["Replica", "RaftMember"]}
-# The types of these cycles contain each other. `Peers` spawns the tasks that dial and accept, which hold it. A shard
-# owns its port, which queues closures that take the shard.
-ACCEPTED_CYCLES = {
-    "chronik-node": [
-        ["peers/tcp", "peers/tcp/dialer", "peers/tcp/inbound"],
-        ["shard", "shard/disk_thread", "shard/hosted", "shard/log_thread", "shard/port"],
-    ]
-}
+# A fetch in progress uses `BrokerParts`, which owns the fetch sessions, so it is a layer above the rest of its folder.
+SEPARATE_FOLDERS = {"chronik-broker": [("api", "fetch", "request")]}
 
 
 @pytest.mark.parametrize("crate", PRODUCT_CRATES)
 def test_crate_has_no_import_cycles(crate):
     files = Crate(ROOT / "rust" / crate / "src")
     assert files.imports, "the sources are not found any more"
-    cycles = files.import_cycles(SPLIT_TYPES.get(crate, ()))
-    assert cycles == ACCEPTED_CYCLES.get(crate, []), (
-        "these files import each other; move what they share into a file of its own"
-    )
+    remedy = "import each other; move what they share into a file of its own"
+    assert files.import_cycles(SPLIT_TYPES.get(crate, ())) == [], f"these files {remedy}"
+    assert files.folder_cycles(SEPARATE_FOLDERS.get(crate, ())) == [], f"these folders {remedy}"
 
 
 def test_product_crates_are_found():
-    assert {"chronik-broker", *SPLIT_TYPES, *ACCEPTED_CYCLES} <= set(PRODUCT_CRATES)
+    assert {*SPLIT_TYPES, *SEPARATE_FOLDERS} <= set(PRODUCT_CRATES)
 
 
 def test_broker_imports_point_down_its_layers():
     broker = Crate(ROOT / "rust/chronik-broker/src")
     assert sum(map(len, broker.imports.values())) > len(broker.imports), "the imports are not found any more"
-    layers = broker.folder_imports(depth=1)
+    layers = broker.top_level_imports()
     assert layers[("api",)] - {("limits",)} == {("shard",), ("state",)}
     assert layers[("shard",)] - {("limits",)} == {("state",)}
     assert layers[("state",)] - {("limits",)} == set()
-    # A fetch in progress uses `BrokerParts`, which owns the fetch sessions.
-    modules = broker.folder_imports(depth=2, separate=[("api", "fetch", "request")])
-    assert not cycles_in(modules), "these modules of one layer import each other"
 
 
 def test_import_cycle_is_detected(tmp_path):
@@ -108,6 +98,23 @@ def test_import_cycle_is_detected(tmp_path):
     assert Crate(tmp_path).import_cycles() == [["part/left", "part/right"]]
     (tmp_path / "part" / "right.rs").write_text("// use crate::part::Left;\n")
     assert Crate(tmp_path).import_cycles() == []
+
+
+def test_import_through_the_root_of_a_crate_is_followed(tmp_path):
+    (tmp_path / "lib.rs").write_text("pub use left::Left;\npub use right::Right;\n")
+    (tmp_path / "left.rs").write_text("use crate::{Other, Right};\n")
+    (tmp_path / "right.rs").write_text("use crate::Left;\n")
+    assert Crate(tmp_path).import_cycles() == [["left", "right"]]
+
+
+def test_cycle_between_folders_is_detected(tmp_path):
+    (tmp_path / "part").mkdir()
+    (tmp_path / "part" / "high.rs").write_text("use crate::middle::*;\n")
+    (tmp_path / "middle.rs").write_text("use crate::part::low::Low;\n")
+    (tmp_path / "part" / "low.rs").write_text("")
+    assert Crate(tmp_path).import_cycles() == []
+    assert Crate(tmp_path).folder_cycles() == [["middle", "part"]]
+    assert Crate(tmp_path).folder_cycles(separate=[("part", "high")]) == []
 
 
 def test_only_inline_test_modules_hide_imports(tmp_path):

@@ -1,10 +1,13 @@
 """Builds the import graph of a Rust crate's files from the paths in their source, to detect import cycles."""
 
+import collections
+import itertools
+import operator
 import re
 
-TESTS = re.compile(r"#\[cfg\(test\)\]\s*(?:pub\S* )?mod \w+ \{")
-COMMENT = re.compile(r"//.*")
-PATH = re.compile(r"(?<![\w:])((?:[a-z]\w*::)+)(\{[^;]*?\}(?=;)|\w+)")
+TESTS = re.compile(r"#\[cfg\((?:test|all\(test, .*\))\)\]\s*(?:pub\S* )?mod \w+ \{")
+COMMENT_OR_VISIBILITY = re.compile(r"//.*|(?<=pub)\(in [\w:]+\)")
+PATH = re.compile(r"(?<![\w:])((?:[a-z]\w*::)+)(\{[^;]*?\}(?=;)|\w+|\*)")
 # Matches a re-export such as `pub(crate) use child::{A, B};`.
 REEXPORT = re.compile(r"\bpub(?:\([^)]*\))? use ((?:\w+::)+)(\{[^;]*\}|\w+);")
 
@@ -37,24 +40,25 @@ class Crate:
         for file in source.rglob("*.rs"):
             path = file.relative_to(source).with_suffix("").parts
             path = path[:-1] if path[-1] in ("mod", "lib") else path
-            self.texts[path] = COMMENT.sub("", TESTS.split(file.read_text())[0])
+            code = "" if "tests" in file.stem.split("_") else TESTS.split(file.read_text())[0]
+            self.texts[path] = COMMENT_OR_VISIBILITY.sub("", code)
         self.reexports = {
             (*module, names[-1]): (*path, *names)
             for module, text in self.texts.items()
             for prefix, braces in REEXPORT.findall(text)
-            if (path := self.resolve_path(module, prefix.split("::")[:-1]))
+            if (path := self.resolve_path(module, prefix.split("::")[:-1])) is not None
             for names in expand_use_tree(braces)
         }
         self.imports = {module: self.imports_of(module) for module in self.texts}
 
     def resolve_path(self, module, names):
-        """Returns the absolute form of a path written in `module`, or `()` if it leads to another crate."""
+        """Returns the absolute form of a path written in `module`, or `None` if it leads to another crate."""
         if names[:1] == ["crate"]:
             return tuple(names[1:])
         if up := names.count("super"):
             return (*module[:-up], *names[up:])
         names = names[1:] if names[:1] == ["self"] else names
-        return (*module, *names) if (*module, *names[:1]) in self.texts else ()
+        return (*module, *names) if (*module, *names[:1]) in self.texts else None
 
     def defining_module(self, path):
         """Returns the module whose file defines the item at `path`, following any re-exports."""
@@ -66,20 +70,34 @@ class Crate:
         text = self.texts[module]
         found = set()
         for prefix, last in PATH.findall(REEXPORT.sub("", text)):
-            if path := self.resolve_path(module, prefix.split("::")[:-1]):
+            if (path := self.resolve_path(module, prefix.split("::")[:-1])) is not None:
                 found |= {self.defining_module((*path, *names)) for names in expand_use_tree(last)}
         return found - {module, ()}
 
-    def folder_imports(self, depth, separate=()):
-        """Returns the import graph in which each module at `depth` includes its children, except `separate` ones."""
-
-        def folder_of(module):
-            return next((folder for folder in separate if module[: len(folder)] == folder), module[:depth])
-
-        graph = {folder_of(module): set() for module in self.imports}
+    def top_level_imports(self):
+        """Returns the import graph in which each child of the crate's root includes its own children."""
+        graph = collections.defaultdict(set)
         for module, imported in self.imports.items():
-            graph[folder_of(module)] |= {folder_of(other) for other in imported} - {folder_of(module)}
+            graph[module[:1]] |= {other[:1] for other in imported} - {module[:1]}
         return graph
+
+    def folder_cycles(self, separate=()):
+        """Returns the groups of modules with a common parent that import each other, counting their children's imports.
+
+        A folder in `separate` counts as a sibling of its parent.
+        """
+
+        def lift(module):
+            folder = next((folder for folder in separate if module[: len(folder)] == folder), None)
+            return (*folder[:-2], "/".join(folder[-2:]), *module[len(folder) :]) if folder else module
+
+        graph = collections.defaultdict(set)
+        for module, imported in self.imports.items():
+            for importer, other in ((lift(module), lift(other)) for other in imported):
+                depth = sum(itertools.takewhile(bool, map(operator.eq, importer, other, strict=False))) + 1
+                if depth <= min(len(importer), len(other)):
+                    graph[importer[:depth]].add(other[:depth])
+        return names_of(cycles_in(graph))
 
     def import_cycles(self, split_types=()):
         """Returns the groups of files that import each other, directly or transitively.
@@ -87,8 +105,7 @@ class Crate:
         The methods of each type in `split_types` may be spread over the children of the module that defines it. A cycle
         is accepted if it contains only that module and such children, and disappears without that module.
         """
-        found = [cycle for cycle in cycles_in(self.imports) if not self.is_split_impl(cycle, split_types)]
-        return sorted(sorted("/".join(module) for module in cycle) for cycle in found)
+        return names_of(cycle for cycle in cycles_in(self.imports) if not self.is_split_impl(cycle, split_types))
 
     def is_split_impl(self, cycle, split_types):
         parent = min(cycle, key=len)
@@ -101,11 +118,15 @@ class Crate:
         return continues_impl and not cycles_in({child: self.imports[child] & children for child in children})
 
 
+def names_of(cycles):
+    return sorted(sorted("/".join(module) for module in cycle) for cycle in cycles)
+
+
 def cycles_in(imports):
     """Returns the strongly connected components of an import graph that contain a cycle."""
     reach = {module: reachable_from(module, imports) for module in imports}
     return {
-        frozenset(other for other in reached if module in reach[other])
+        frozenset(other for other in reached if module in reach.get(other, ()))
         for module, reached in reach.items()
         if module in reached
     }
@@ -114,7 +135,7 @@ def cycles_in(imports):
 def reachable_from(module, imports):
     reached, pending = set(), [module]
     while pending:
-        new = imports[pending.pop()] - reached
+        new = imports.get(pending.pop(), set()) - reached
         reached |= new
         pending += new
     return reached
