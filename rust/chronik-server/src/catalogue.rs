@@ -93,7 +93,7 @@ settings! {
             .flag("--join", "ADDRESSES").variable("CHRONIK_JOIN").key("join").list();
     AUTO_READMIT: AutoReadmit = parse_auto_readmit,
         row("When a node on an empty disk regains its vote by itself: `never`, `safe` or `always`")
-            .see("repair.md#readmission")
+            .see("../concepts/durability.md#readmission")
             .flag("--auto-readmit", "WHEN").variable("CHRONIK_AUTO_READMIT").key("auto_readmit").default("never");
     RACK: String = parse_rack,
         row("This node's rack, for clients that read from the nearest replica")

@@ -46,11 +46,11 @@ static CHRONIK: &[ConfigKey] = &[
         ),
     boolean("chronik.acls.unconfirmed", "false").cluster_wide().needs_level(Level::V9).described(
         "Whether only super users have access. A repair or a restore sets it, and you unset it to \
-         [confirm the ACLs](../operating/restore.md#confirm-the-acls).",
+         [confirm the ACLs](../operating/recovery.md#confirm-the-acls).",
     ),
     string("chronik.retention.pause", "").cluster_wide().needs_level(Level::V9).described(
         "The period that does not count toward the age of records, as `FROM..TO` in milliseconds since \
-         1970. A [restore](../operating/restore.md#retention) sets it.",
+         1970. A [restore](../operating/recovery.md#retention-after-a-restore) sets it.",
     ),
     long("chronik.dead.node.timeout.ms", "900000")
         .at_least(1_000)
@@ -65,7 +65,7 @@ static CHRONIK: &[ConfigKey] = &[
         .described("The number of delegation tokens that one user can own."),
     int("chronik.disk.stall.timeout.ms", "3000").between(1_000, 3_600_000).unknown_to_controller().described(
         "How long one disk operation may take before the disk counts as \
-         [stalled](../operating/slow-parts.md).",
+         [stalled](../concepts/durability.md#slow-disks).",
     ),
     boolean("chronik.fetch.from.followers", "true")
         .also_named(ServerNames {
