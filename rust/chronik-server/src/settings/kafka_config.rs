@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Display;
 
-use chronik_node::config_catalogue::{ConfigKind, server_keys};
+use chronik_node::config_catalogue::{ConfigKind, broker_synonyms, server_keys, topic_keys};
 use chronik_node::{ListenerEntry, parse_listener_list};
 
 use super::inputs::ConfigInputs;
@@ -59,6 +59,7 @@ impl KafkaConfig {
         let own = read_own(layers, findings);
         let mut config = kafka_sources::read(layers, inputs, ignores_variables, own, findings);
         config.retain(|name, entry| validate(name, entry, inputs, findings));
+        report_unused_units(&config, findings);
         KafkaConfig(config)
     }
 
@@ -179,6 +180,25 @@ pub(super) fn report_conflict(name: &str, source: &Source, cause: &str, findings
             source.to_string(),
             format!("{name} conflicts with another setting: {cause}; keep only one"),
         );
+    }
+}
+
+/// Reports each setting that has no effect because the same value is also set in a finer unit, as `log.retention.hours`
+/// is by `log.retention.ms`. That is Kafka's rule. It is an error where it contradicts the rule that a flag wins, because
+/// either choice could delete records that the operator means to keep.
+fn report_unused_units(config: &BrokerSettings, findings: &mut Findings) {
+    for key in topic_keys() {
+        let names = broker_synonyms(key.name).filter(|name| !is_safe_to_ignore(name));
+        let mut given = names.filter_map(|name| config.get_key_value(name));
+        let Some((used_name, used)) = given.next() else { continue };
+        for (name, Sourced { source, .. }) in given {
+            let cause = format!("{} sets {used_name} to {}", used.source, used.value);
+            if matches!((source, &used.source), (Source::Flag(_), Source::File(_))) {
+                report_conflict(name, source, &cause, findings);
+            } else {
+                findings.warn(source.to_string(), format!("{name} is ignored: {cause}; keep only one"));
+            }
+        }
     }
 }
 

@@ -184,6 +184,16 @@ fn variables_override_the_file_and_own_settings_override_both() {
 }
 
 #[test]
+fn a_retention_in_two_units_is_reported() {
+    let outcome = resolve("log.retention.ms=1000", "KAFKA_LOG_RETENTION_HOURS=720");
+    outcome.assert_warns("log.retention.hours is ignored: server.properties:1 sets log.retention.ms to 1000");
+    let flags = [("--set", "log.retention.hours=720")];
+    resolve_file("node.toml", "[config]\nlog.retention.ms = 1000", "", &flags).assert_rejected(
+        "log.retention.hours conflicts with another setting: node.toml:2 sets log.retention.ms",
+    );
+}
+
+#[test]
 fn each_setting_is_applied_reported_or_rejected() {
     let file = "num.io.threads=8\nconfluent.tier.enable=true\nlog.segment.ms=1\n\
         unclean.leader.election.enable=true\nc2VjcmV0+tiger\ndefault.replication.factor=3\nbroker.rack=";
