@@ -7,7 +7,7 @@
 
 use chronik_node::{LogOutput, LogRateLayer};
 use thiserror::Error;
-use tracing_subscriber::filter::Targets;
+use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 
@@ -22,9 +22,9 @@ pub(crate) const DEFAULT_FILTER: &str = "info";
 pub(crate) struct FilterError(String);
 
 pub(crate) fn parse_filter(text: &str) -> Result<Targets, FilterError> {
-    // Span filters are not supported. Reject them, because they would parse as targets and silently match
-    // nothing.
-    if text.contains(['[', '{']) {
+    // A span filter or a misspelt level would parse as a target that matches nothing, and silence the log.
+    let is_misspelt = |part: &str| !part.contains('=') && part.parse::<LevelFilter>().is_err();
+    if text.contains(['[', '{']) || text.split(',').any(is_misspelt) {
         return Err(FilterError(text.to_owned()));
     }
     text.parse().map_err(|_| FilterError(text.to_owned()))
@@ -34,7 +34,7 @@ pub(crate) fn parse_filter(text: &str) -> Result<Targets, FilterError> {
 /// installed its own subscriber, that subscriber is kept.
 pub(crate) fn init(filter: &str) -> LogOutput {
     // Callers have already validated the filter. Fall back to the default if it is invalid anyway.
-    let default = Targets::new().with_default(tracing_subscriber::filter::LevelFilter::INFO);
+    let default = Targets::new().with_default(LevelFilter::INFO);
     let filter = parse_filter(filter).unwrap_or(default);
     let (writer, output) = LogOutput::start();
     let layer = tracing_subscriber::fmt::layer()
@@ -47,7 +47,6 @@ pub(crate) fn init(filter: &str) -> LogOutput {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use tracing_subscriber::filter::LevelFilter;
 
     #[test]
     fn levels_and_targets_parse() {
@@ -60,6 +59,8 @@ mod tests {
     #[test]
     fn invalid_filters_are_rejected() {
         assert!(parse_filter("chronik=loud").is_err());
+        assert!(parse_filter("warning").is_err());
+        assert!(parse_filter("degub,chronik=info").is_err());
         assert!(parse_filter("[span]=debug").is_err());
     }
 }
