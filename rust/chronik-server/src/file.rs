@@ -178,6 +178,10 @@ impl TomlReader<'_> {
                         self.read_peer(peer, file, findings);
                     }
                 }
+                _ if ["bind", "advertise"].contains(&full_key.as_str()) => {
+                    let remedy = format!("write [{full_key}], and kafka = \"HOST:PORT\" below it");
+                    findings.error(location, format!("{full_key} must be a table; {remedy}"));
+                }
                 _ if full_key == "peers" => {
                     findings.error(location, "peers must be [[peers]] tables, one per node");
                 }
@@ -476,6 +480,14 @@ mod tests {
             ]
         );
         assert_eq!(texts(&findings.warnings), ["node.toml:6: unknown key \"zebra\" is ignored"]);
+    }
+
+    #[test]
+    fn a_value_in_place_of_a_table_is_explained() {
+        let (_, findings) = read("bind = \"127.0.0.1\"\n");
+        assert!(
+            findings.errors[0].to_string().starts_with("node.toml:1: bind must be a table; write [bind]")
+        );
     }
 
     #[test]
