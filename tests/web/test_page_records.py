@@ -332,6 +332,17 @@ def test_a_search_in_decoded_values_and_headers_is_exported_for_another_registry
     assert [record.decode() for record in chronik_cluster.records("copy")] == [{"id": large}]
 
 
+def test_an_export_omits_aborted_and_open_transactions(chronik_cluster, page, tmp_path):
+    chronik_cluster.produce("orders", "plain")
+    for outcome in ("aborted", "committed", "open"):
+        chronik_cluster.produce_many("orders", [outcome], transaction=outcome)
+    page.goto(f"{chronik_cluster.http_url}#/records?name=orders")
+    expect(page.locator(".record")).to_have_count(6)
+    lines = export(page, tmp_path / "export").read_text().splitlines()
+    assert [json.loads(line)["value"] for line in lines] == ["plain", "committed"]
+    expect(page.locator(".export output")).to_have_text("The file omits 2 aborted or uncommitted records.")
+
+
 def test_an_export_has_the_records_of_a_topic_that_was_created_again(chronik_cluster, page, tmp_path):
     chronik_cluster.produce("orders", "OLD", timestamp=1_700_000_000_000)
     page.goto(f"{chronik_cluster.http_url}#/records?name=orders")

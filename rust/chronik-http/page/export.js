@@ -1,8 +1,10 @@
-// Saves the records of a page as JSON Lines, in the format that `chronik produce` and `Cluster.load` read.
+// Saves the records of a page as JSON Lines, in the format that `chronik produce` and `Cluster.load` read. Loading
+// commits every record, so the file has only those that a consumer with `read_committed` receives.
 
 import { fetchJson, messageOf } from "./api.js";
 import { bytesOf } from "./decode.js";
 import { element } from "./dom.js";
+import { count } from "./widgets.js";
 
 /** @import { Payload } from "./decode.js" */
 /** @import { KafkaRecord } from "./record-row.js" */
@@ -24,8 +26,13 @@ export function exportButton(topic, shown, decoding) {
     problem.textContent = "";
     try {
       const lines = [];
-      for (const record of records) lines.push(await jsonLine(topic, record));
+      for (const record of records) {
+        const whole = await fetchJson("record", { topic, partition: record.partition, offset: record.offset });
+        if (whole.committed) lines.push(jsonLine(topic, record, whole));
+      }
       save(`${topic}.jsonl`, lines);
+      const omitted = records.length - lines.length;
+      if (omitted) problem.textContent = `The file omits ${count(omitted, "aborted or uncommitted record")}.`;
     } catch (error) {
       problem.textContent = `Export failed: ${messageOf(error)}`;
     }
@@ -38,11 +45,9 @@ export function exportButton(topic, shown, decoding) {
   return element("span.export", { "data-key": `${decoding} ${key}`, "data-fixed": true }, problem, button);
 }
 
-/** @param {string} topic @param {KafkaRecord} shown */
-async function jsonLine(topic, shown) {
+/** @param {string} topic @param {KafkaRecord} shown @param {KafkaRecord} whole the same record, not truncated */
+function jsonLine(topic, shown, whole) {
   const { partition, offset, timestamp } = shown;
-  /** @type {KafkaRecord} */
-  const whole = shown.truncated ? await fetchJson("record", { topic, partition, offset }) : shown;
   const headers = whole.headers.map(({ name, value }) => ({ name, ...bytesField("value", value) }));
   const data = { ...bytesField("key", whole.key), ...bytesField("value", whole.value), headers };
   const fields = JSON.stringify({ topic, partition, offset, timestamp, ...data, served_by: null }).slice(1, -1);

@@ -6,7 +6,7 @@ use std::ops::{ControlFlow, Range};
 use bytes::Bytes;
 use chronik_wire::batch::{BatchError, BatchView, Record, RecordStream, split_batches};
 use chronik_wire::error_code::ErrorCode;
-use chronik_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
+use chronik_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic, PartitionData};
 use chronik_wire::messages::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 use chronik_wire::types::NodeId;
 use tokio::task::coop::consume_budget;
@@ -18,6 +18,8 @@ use crate::{limits, partitions};
 /// The last Fetch version that identifies topics by name.
 const FETCH_VERSION: i16 = 12;
 const LIST_OFFSETS_VERSION: i16 = 7;
+const READ_UNCOMMITTED: i8 = 0;
+const READ_COMMITTED: i8 = 1;
 pub(super) const LATEST: i64 = -1;
 pub(super) const EARLIEST: i64 = -2;
 
@@ -100,18 +102,36 @@ impl<'a> LogReader<'a> {
     }
 
     pub(super) async fn fetch(&self, fetch_offset: i64) -> Result<Bytes, HttpError> {
-        let (partition, partition_max_bytes) = (self.partition, limits::FETCH_BYTES);
+        Ok(self.send_fetch(fetch_offset, limits::FETCH_BYTES, READ_UNCOMMITTED).await?.records.to_bytes())
+    }
+
+    /// Whether a consumer with `read_committed` receives the record at `offset` now.
+    pub(super) async fn is_committed(&self, offset: i64) -> Result<bool, HttpError> {
+        // The response has the first batch whatever its size, unless that is beyond the last stable offset.
+        let result = self.send_fetch(offset, 1, READ_COMMITTED).await?;
+        let Some(Ok(batch)) = split_batches(result.records.to_bytes()).next() else { return Ok(false) };
+        let header = batch.header();
+        let mut aborted = result.aborted_transactions.iter().flatten();
+        Ok(!header.attributes.is_transactional()
+            || !aborted.any(|found| found.producer_id == header.producer_id && found.first_offset <= offset))
+    }
+
+    async fn send_fetch(
+        &self,
+        fetch_offset: i64,
+        partition_max_bytes: i32,
+        isolation_level: i8,
+    ) -> Result<PartitionData, HttpError> {
+        let partition = self.partition;
         let partitions =
             vec![FetchPartition { partition, fetch_offset, partition_max_bytes, ..Default::default() }];
         let topics = vec![FetchTopic { topic: self.topic.to_owned(), partitions, ..FetchTopic::default() }];
-        let mut response = self
-            .context
-            .send_request(self.leader, FETCH_VERSION, &FetchRequest { topics, ..FetchRequest::default() })
-            .await?;
+        let request = FetchRequest { topics, isolation_level, ..FetchRequest::default() };
+        let mut response = self.context.send_request(self.leader, FETCH_VERSION, &request).await?;
         self.check_error_code(response.error_code)?;
         let result =
             response.responses.pop().and_then(|mut topic| topic.partitions.pop()).unwrap_or_default();
-        self.check_error_code(result.error_code).map(|()| result.records.to_bytes())
+        self.check_error_code(result.error_code).map(|()| result)
     }
 
     fn check_error_code(&self, code: ErrorCode) -> Result<(), HttpError> {

@@ -64,7 +64,7 @@ pub(super) async fn list(
     }))
 }
 
-/// Returns the record at one offset without truncation and without decoding it.
+/// Returns the record at one offset without truncation and without decoding it, and whether it is committed.
 pub(super) async fn read_whole(context: &RequestContext<'_>, request: &Request) -> Result<Value, HttpError> {
     let topic = request.required_param("topic")?;
     let partition = request.number_param("partition")?.unwrap_or(0);
@@ -96,7 +96,9 @@ pub(super) async fn read_whole(context: &RequestContext<'_>, request: &Request) 
             limits::WHOLE_RECORD_HEADERS_MAX
         )));
     }
-    Ok(fields_json(&record, is_marker, &WHOLE))
+    let mut whole = fields_json(&record, is_marker, &WHOLE);
+    whole["committed"] = reader.is_committed(offset).await?.into();
+    Ok(whole)
 }
 
 /// A record that may appear on a page. Most candidates of a scan are displaced by others, so a small one is converted only
