@@ -602,7 +602,7 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin, 
         Args:
             group: The group id. The group need not exist yet.
             topic: The only topic to consider. The default is every topic that the group has committed offsets for or
-                subscribes to. A group without members keeps its last subscription.
+                subscribes to. A group with committed offsets keeps its subscription after its members leave.
             timeout: How long to wait, in seconds or as a ``timedelta``.
 
         Raises:

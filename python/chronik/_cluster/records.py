@@ -477,7 +477,7 @@ class Records:
         Args:
             group: The group id.
             topic: The only topic to count. The default is every topic that the group has committed offsets for or
-                subscribes to. A group without members keeps its last subscription.
+                subscribes to. A group with committed offsets keeps its subscription after its members leave.
 
         Returns:
             The sum over all partitions.
