@@ -293,3 +293,11 @@ def test_the_remedy_for_a_removed_null_value_does_not_assume_a_format(extra):
     with pytest.raises(LineError, match=r"line 2: .*null for a tombstone, or use --format json"):
         read(text)
     assert len(read(text, format="json")) == 2
+
+
+def test_load_warns_of_a_header_row_in_a_text_file(chronik_cluster, tmp_path):
+    path = tmp_path / "unicode.txt"
+    path.write_text("id\tcity\n7\tKöln\n", encoding="utf-16")
+    with pytest.warns(chronik.ChronikWarning, match='looks like a header row .* use format="csv"'):
+        chronik_cluster.load("cities", path)
+    assert chronik_cluster.load("cities", path, format="csv") == 1

@@ -13,7 +13,7 @@ from .._common.counts import format_count
 from .._common.suggestions import did_you_mean
 from .._formats import limits
 from .._formats.lines import LineError
-from .._formats.records import InputOptions, RecordReader, looks_like_header
+from .._formats.records import InputOptions, RecordReader
 from .._kafka.client.brokers import Brokers
 from .._kafka.client.producer import NewRecord, Producer
 from .._platform import system
@@ -93,7 +93,6 @@ def _write_inputs(producer: Producer, paths: list[str], options: Namespace, prog
         for path in paths:
             with _open_input(path) as descriptor:
                 for record in _read_records(_read_chunks(descriptor, flush), path, options, warn):
-                    _warn_if_header_row(record, options)
                     producer.send(record)
                     progress.show(producer.written)
     except _InputError:
@@ -110,11 +109,6 @@ def _read_records(chunks: Iterator[bytes], path: str, options: Namespace, warn: 
 
 def _name_of(path: str) -> str:
     return "standard input" if path == _STANDARD_INPUT else path
-
-
-def _warn_if_header_row(record: NewRecord, options: Namespace) -> None:
-    if record.number == 1 and not (options.format or options.key_separator) and looks_like_header(record):
-        print_notice("line 1 looks like a header row but is written as a record; use --format csv to read column names")
 
 
 @contextlib.contextmanager

@@ -141,12 +141,17 @@ class RecordReader:
         }
         convert, tool = converters.get(format, _record_from_fields), dumps.TOOLS.get(format)
         may_be_lossy = tool is not None and tool.is_lossy
+        is_undeclared = format == "lines" and not (self._options.format or self._options.key_separator)
         for line_number, item in items:
             try:
                 record = convert(line_number, item, self._options)
             except ValueError as error:
                 cause = dumps.explain(error, item, format) if format == "records" else str(error)
                 raise LineError(line_number, cause) from None
+            if record.number == 1 and is_undeclared and _looks_like_header(record):
+                self._warn(
+                    "line 1 looks like a header row but is written as a record; use --format csv to read column names"
+                )
             if tool and may_be_lossy and _has_replacement_character(record):
                 may_be_lossy = False
                 self._warn(
@@ -195,7 +200,7 @@ def _has_replacement_character(record: NewRecord) -> bool:
     return any(part and "\ufffd".encode() in part for part in parts)
 
 
-def looks_like_header(record: NewRecord) -> bool:
+def _looks_like_header(record: NewRecord) -> bool:
     """Whether the value looks like a CSV header row. Piped input has no file suffix that would identify it as CSV."""
     return bool(_HEADER_ROW.fullmatch((record.value or b"")[: limits.HEADER_ROW_BYTES_MAX].decode(errors="replace")))
 
