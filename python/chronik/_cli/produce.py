@@ -15,7 +15,7 @@ from .._formats import limits
 from .._formats.lines import LineError
 from .._formats.records import InputOptions, RecordReader
 from .._kafka.client.brokers import Brokers
-from .._kafka.client.producer import NewRecord, Producer
+from .._kafka.client.producer import Producer
 from .._platform import system
 from ..errors import ChronikError
 from .terminal import Progress, print_notice, print_result
