@@ -353,6 +353,10 @@ pub const CLOCK_COMPARISON_INTERVAL_MS: u64 = 5_000;
 pub const ACCEPT_DATA_LOSS_BYTES_MAX: usize = 64;
 /// Maximum completed reassignments that are reported in one controller command.
 pub const COMPLETIONS_PER_REPORT_MAX: usize = 1_000;
+/// How long ElectLeaders repeats the transfers that fail although the preferred replica is alive.
+pub const ELECTION_RETRIES_MS: u64 = 5_000;
+/// The interval between those attempts. The last attempt has the rest of the request's timeout.
+pub const ELECTION_ATTEMPT_MS: u64 = 500;
 /// Maximum leaderships that a node takes back at the same time.
 pub const LEADER_BALANCE_BATCH_MAX: usize = 64;
 /// A preferred replica takes back its leadership only if it passes the read gate within this time.

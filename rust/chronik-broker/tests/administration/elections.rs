@@ -1,5 +1,7 @@
 //! Tests of ElectLeaders.
 
+use std::pin::pin;
+
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::ElectLeadersRequest;
 use chronik_wire::messages::elect_leaders::TopicPartitions;
@@ -72,6 +74,23 @@ fn preferred_election_restores_the_preferred_leader_through_any_node() {
         assert_eq!(known.map(|(leader, _)| leader), Some(preferred), "node {node}");
         let again = elect_leaders(&mut cluster, NodeId(node), PREFERRED, Some(&[("t", 0)]));
         assert_eq!(again, [("t".to_owned(), 0, ErrorCode::ELECTION_NOT_NEEDED)]);
+    }
+}
+
+#[test]
+fn preferred_election_is_repeated_after_a_failed_transfer() {
+    for node in 1..=3 {
+        let mut cluster = TestCluster::start(3, &Options::default());
+        cluster.create_topic("t", 1, &[]);
+        let (key, preferred) = displace_preferred_leader(&mut cluster, "t");
+        cluster.cut_raft_group_at(key, preferred);
+        let request = ElectLeadersRequest { topic_partitions: None, ..Default::default() };
+        let mut response = pin!(cluster.start_request(NodeId(node), false, 2, &request));
+        assert!(cluster.run_for_ms(1_000, response.as_mut()).is_none(), "node {node}");
+        cluster.heal_links();
+        let response = cluster.run(response).expect("an open connection").expect("a response");
+        assert_eq!(response.replica_election_results[0].partition_result[0].error_code, ErrorCode::NONE);
+        assert_eq!(cluster.leader(key), Some(preferred), "node {node}");
     }
 }
 

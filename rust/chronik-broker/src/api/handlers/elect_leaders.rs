@@ -5,6 +5,9 @@
 //! the new leader. A request without a partition list applies to all partitions, and its response omits those
 //! that need no election.
 //!
+//! A transfer can fail for a moment: a new leader has not heard from the preferred replica yet, or Raft aborts the
+//! transfer. Kafka's elections have no such failures, so clients do not retry, and the client's node does it for them.
+//!
 //! Errors, per partition:
 //!
 //! - ELECTION_NOT_NEEDED: the preferred replica is already the leader.
@@ -126,6 +129,20 @@ async fn elect_preferred(
         .iter()
         .map(|(topic, index)| PartitionElection::new(context, image, topic, *index))
         .collect();
+    let runtime = &context.broker.runtime;
+    let retry_ms = if context.connection.is_forwarded { 0 } else { limits::ELECTION_RETRIES_MS };
+    let last_attempt_ms = deadline_ms.min(runtime.now_ms() + retry_ms);
+    while runtime.now_ms() + limits::ELECTION_ATTEMPT_MS < last_attempt_ms {
+        let attempt_end_ms = runtime.now_ms() + limits::ELECTION_ATTEMPT_MS;
+        run_elections(context, &mut elections, attempt_end_ms).await;
+        if !elections.iter().any(|election| election.may_succeed_later(context)) {
+            break;
+        }
+        runtime.sleep_until(attempt_end_ms).await;
+        for election in elections.iter_mut().filter(|election| election.may_succeed_later(context)) {
+            election.plan(context, ErrorCode::NONE);
+        }
+    }
     run_elections(context, &mut elections, deadline_ms).await;
     elections
         .iter()
@@ -186,6 +203,8 @@ fn all_partitions(image: &MetaImage) -> Vec<TopicPartitions> {
 struct PartitionElection {
     topic: String,
     partition: i32,
+    /// The partition and its preferred replica, unless the partition is unknown.
+    target: Option<(PartitionKey, NodeId)>,
     /// The result, or `None` while the election is in progress.
     outcome: Option<ErrorCode>,
     /// The leadership transfer to perform, or `None` if the result was known from the start.
@@ -201,35 +220,47 @@ struct LeaderTransfer {
 
 impl PartitionElection {
     fn new(context: &Context, image: &MetaImage, topic: &str, partition: i32) -> PartitionElection {
-        let planned = plan_leader_transfer(context, image, topic, PartitionIndex(partition));
-        let (outcome, transfer) = match planned {
+        let target = image.topic(topic).and_then(|topic| {
+            let key = PartitionKey::new(topic.id, PartitionIndex(partition));
+            Some((key, *topic.partition(key.partition)?.replicas.first()?))
+        });
+        let mut election =
+            PartitionElection { topic: topic.to_owned(), partition, target, outcome: None, transfer: None };
+        election.plan(context, ErrorCode::ELECTION_NOT_NEEDED);
+        election
+    }
+
+    /// Plans the next attempt. `if_leading` is the result if the preferred replica is the leader already.
+    fn plan(&mut self, context: &Context, if_leading: ErrorCode) {
+        (self.outcome, self.transfer) = match plan_leader_transfer(context, self.target) {
             Ok(transfer) => (None, Some(transfer)),
+            Err(ErrorCode::ELECTION_NOT_NEEDED) => (Some(if_leading), None),
             Err(code) => (Some(code), None),
         };
-        PartitionElection { topic: topic.to_owned(), partition, outcome, transfer }
+    }
+
+    /// Whether the last attempt has failed although the node of the preferred replica is alive.
+    fn may_succeed_later(&self, context: &Context) -> bool {
+        let is_alive = |(_, node)| context.broker.node.with_cluster_view(|view| view.is_alive(node));
+        !matches!(self.outcome, Some(ErrorCode::NONE | ErrorCode::ELECTION_NOT_NEEDED))
+            && self.target.is_some_and(is_alive)
     }
 }
 
 /// Returns the leadership transfer that a partition needs, or the error code if none is needed or possible.
 fn plan_leader_transfer(
     context: &Context,
-    image: &MetaImage,
-    topic: &str,
-    partition: PartitionIndex,
+    target: Option<(PartitionKey, NodeId)>,
 ) -> Result<LeaderTransfer, ErrorCode> {
-    let unknown = ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
-    let topic = image.topic(topic).ok_or(unknown)?;
-    let preferred =
-        topic.partition(partition).and_then(|assignment| assignment.replicas.first()).ok_or(unknown)?;
-    let key = PartitionKey::new(topic.id, partition);
+    let (key, preferred) = target.ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;
     let leader =
         context.broker.node.with_cluster_view(|view| view.live_leader(key)).map(|(leader, _)| leader);
-    if leader == Some(*preferred) {
+    if leader == Some(preferred) {
         return Err(ErrorCode::ELECTION_NOT_NEEDED);
     }
-    let alive = context.broker.node.with_cluster_view(|view| view.is_alive(*preferred));
+    let alive = context.broker.node.with_cluster_view(|view| view.is_alive(preferred));
     match leader {
-        Some(from) if alive => Ok(LeaderTransfer { key, from, to: *preferred }),
+        Some(from) if alive => Ok(LeaderTransfer { key, from, to: preferred }),
         _ => Err(ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE),
     }
 }
