@@ -62,9 +62,9 @@ settings! {
             .default("this node's peer entry, or the listener's address");
     ADVERTISED_PORT: u16 = parse_port,
         row("Port advertised to clients").variable("CHRONIK_ADVERTISED_PORT").default("the bound port");
-    DEFAULT_BIND: String = parse_text,
+    DEFAULT_BIND: (String, Option<u16>) = parse_host_or_address,
         row("The image's fallback for the host of the Kafka listener").key("defaults.bind");
-    DEFAULT_ADVERTISE: String = parse_text,
+    DEFAULT_ADVERTISE: (String, Option<u16>) = parse_host_or_address,
         row("The image's fallback for the advertised host of a listener on all interfaces").key("defaults.advertise");
     PINNED_PORT: u16 = parse_port,
         row("Port of the pinned address, on which this node serves reads from its own replicas")

@@ -66,12 +66,10 @@ pub(super) fn resolve(
         return None;
     }
     let own_kafka = members.own_peer().and_then(|own| own.kafka.as_ref());
-    let host_only = |host: Sourced<String>| Sourced { value: (host.value, None), source: host.source };
-    let bind = bind.or_else(|| layers.lookup_text(DEFAULT_BIND.row.names).map(host_only));
+    let bind = bind.or_else(|| layers.get(&DEFAULT_BIND, findings));
     let kafka = resolve_kafka_listener(bind.as_ref(), kafka_port, advertise.as_ref(), own_kafka);
     let needs_address = own_kafka.is_none() && kafka.value.is_unspecified();
-    let advertise = advertise
-        .or_else(|| layers.lookup_text(DEFAULT_ADVERTISE.row.names).filter(|_| needs_address).map(host_only));
+    let advertise = advertise.or_else(|| layers.get(&DEFAULT_ADVERTISE, findings).filter(|_| needs_address));
     let raft_addr = raft_addr.or_else(|| {
         kraft::controller_listener(kafka_config)
             .filter(|_| !members.is_native && members.has_peers_or_join_addresses())

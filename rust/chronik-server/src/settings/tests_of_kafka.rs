@@ -328,6 +328,13 @@ fn replication_factor_two_causes_a_warning_unless_it_is_rounded_up() {
 }
 
 #[test]
+fn the_defaults_of_the_image_are_parsed_as_addresses() {
+    let with_port = "[defaults]\nbind = \"0.0.0.0:19092\"\nadvertise = \"127.0.0.1\"";
+    let outcome = resolve_file("node.toml", with_port, "", &[]);
+    assert_eq!(outcome.settings().kafka.value.to_string(), "0.0.0.0:19092");
+}
+
+#[test]
 fn every_other_setting_overrides_the_defaults_of_the_image() {
     let image = include_str!("../../../../packaging/node.toml");
     let addresses = |variables: &str, flags: &[(&'static str, &str)]| {
