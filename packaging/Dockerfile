@@ -2,9 +2,16 @@
 #
 #   docker build --file packaging/Dockerfile --tag chronik .
 
+# `compiled` builds the server from the sources. `prebuilt` takes the binary that `make server` wrote to target/server.
+ARG BINARY=compiled
+# For a prebuilt binary, the image that provides the CA certificates. It must have Debian's ca-certificates package.
+ARG CERTIFICATES=builder
+
 # The build stage runs on the builder's architecture and cross-compiles for the target. The version of Rust is the one
 # in .github/actions/rust.
-FROM --platform=$BUILDPLATFORM rust:1.100.1-slim-bookworm AS build
+FROM --platform=$BUILDPLATFORM rust:1.100.1-slim-bookworm AS builder
+
+FROM builder AS compiled
 # Debian keeps only the latest version of each package, so versions cannot be pinned.
 # hadolint ignore=DL3008
 RUN apt-get update \
@@ -16,6 +23,15 @@ WORKDIR /src
 COPY . .
 ARG TARGETARCH
 RUN packaging/build-server "$TARGETARCH" && mkdir /empty
+
+# hadolint ignore=DL3006
+FROM --platform=$BUILDPLATFORM $CERTIFICATES AS prebuilt
+# This creates the directory without a shell.
+WORKDIR /empty
+COPY target/server/chronik-server /src/target/server/chronik-server
+
+# hadolint ignore=DL3006
+FROM $BINARY AS build
 
 FROM scratch
 # CA certificates, needed to download a JWKS over HTTPS.

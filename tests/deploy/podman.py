@@ -1,0 +1,40 @@
+"""Debian's Podman in a sandbox, with storage of its own."""
+
+import tempfile
+from collections.abc import Generator
+from contextlib import contextmanager
+from pathlib import Path
+
+from tests.deploy.packages import WORK, install_debian
+from tests.deploy.sandbox import Sandbox, sandbox
+
+OPEN_FILES = 4096
+"""Podman's default limits can exceed the hard limits of the test process, and a container then fails to start."""
+
+CONFIGURATION = f"""
+[containers]
+default_ulimits = ["nofile={OPEN_FILES}:{OPEN_FILES}", "nproc=4096:4096"]
+log_driver = "k8s-file"
+
+[engine]
+cgroup_manager = "cgroupfs"
+events_logger = "file"
+runtime = "runc"
+
+[network]
+network_backend = "netavark"
+network_config_dir = "/run/networks"
+"""
+
+
+@contextmanager
+def podman() -> Generator[Sandbox]:
+    """Creates a sandbox in which `podman` has no images, containers or volumes."""
+    install_debian("podman", "runc", "netavark", "aardvark-dns", "iptables")
+    WORK.mkdir(parents=True, exist_ok=True)
+    with tempfile.TemporaryDirectory(prefix="podman-", dir=WORK) as storage, sandbox() as host:
+        configuration = Path(storage, "containers.conf")
+        configuration.write_text(CONFIGURATION)
+        host.environment["CONTAINERS_CONF"] = str(configuration)
+        host.run("mount --bind . /var/lib", Path(storage))
+        yield host
