@@ -2,14 +2,16 @@
 #
 #   docker build --file packaging/Dockerfile --tag chronik .
 
+# The defaults of these arguments are in the FROM lines, because Podman 4.3 skips a stage that only an ARG names.
 # `compiled` builds the server from the sources. `prebuilt` takes the binary that `make server` wrote to target/server.
-ARG BINARY=compiled
+ARG BINARY
 # For a prebuilt binary, the image that provides the CA certificates. It must have Debian's ca-certificates package.
-ARG CERTIFICATES=builder
+ARG CERTIFICATES
 
 # The build stage runs on the builder's architecture and cross-compiles for the target. The version of Rust is the one
 # in .github/actions/rust.
 FROM --platform=$BUILDPLATFORM rust:1.100.1-slim-bookworm AS builder
+WORKDIR /src
 
 FROM builder AS compiled
 # Debian keeps only the latest version of each package, so versions cannot be pinned.
@@ -19,19 +21,20 @@ RUN apt-get update \
     && rm -rf /var/lib/apt/lists/* \
     && pip install --no-cache-dir --break-system-packages cargo-zigbuild==0.25.1 ziglang==0.17.1 \
     && rustup target add x86_64-unknown-linux-musl aarch64-unknown-linux-musl
-WORKDIR /src
 COPY . .
 ARG TARGETARCH
 RUN packaging/build-server "$TARGETARCH" && mkdir /empty
 
 # hadolint ignore=DL3006
-FROM --platform=$BUILDPLATFORM $CERTIFICATES AS prebuilt
+FROM --platform=$BUILDPLATFORM ${CERTIFICATES:-builder} AS prebuilt
 # This creates the directory without a shell.
 WORKDIR /empty
 COPY target/server/chronik-server /src/target/server/chronik-server
 
 # hadolint ignore=DL3006
-FROM $BINARY AS build
+FROM ${BINARY:-compiled} AS build
+# Without its layer cache, Podman 4.3 fails after a stage that has no instruction.
+WORKDIR /src
 
 FROM scratch
 # CA certificates, needed to download a JWKS over HTTPS.
