@@ -156,6 +156,10 @@ upgrade-test: install ## test upgrades from earlier releases and a rollback unde
 migration-test: install ## follow the migration guide from Apache Kafka to chronik and back, with MirrorMaker 2
 	$(BIN)/python -m tests.tools.migration
 
+.PHONY: deploy-test
+deploy-test: server develop ## run the systemd unit, the image, the Compose file and the Helm chart, as root; PYTEST_ARGS="-k systemd"
+	$(BIN)/python -m pytest --override-ini testpaths=tests/deploy $(PYTEST_ARGS)
+
 .PHONY: compat
 compat: install clients ## test every client library, three upstream test suites, Debezium, Flink and Spark; COMPAT_ARGS="--only flink"
 	$(BIN)/python -m tests.tools.compat $(COMPAT_ARGS)

@@ -12,6 +12,7 @@ IMAGE = "localhost/chronik:latest"
 """The name of the image in the archive."""
 
 BUILD_ARGUMENTS = {"BINARY": "prebuilt", "CERTIFICATES": "localhost/certificates"}
+BUILD_OPTIONS = "--pull-never " + " ".join(f"--build-arg {name}={value}" for name, value in BUILD_ARGUMENTS.items())
 CERTIFICATE_FILES = ["etc/ssl/certs/ca-certificates.crt", "usr/share/doc/ca-certificates/copyright"]
 
 
@@ -26,11 +27,9 @@ def import_certificates(host: Sandbox) -> None:
 def build_image_archive() -> Path:
     """Returns an archive of `IMAGE` in the format of `docker save`, which `ctr images import` reads."""
     archive = WORK / "chronik-image.tar"
-    arguments = " ".join(f"--build-arg {name}={value}" for name, value in BUILD_ARGUMENTS.items())
     with podman() as host:
         import_certificates(host)
-        # The OCI format has no HEALTHCHECK.
-        host.run(f"podman build --format docker --pull-never {arguments} --file packaging/Dockerfile --tag {IMAGE} .")
+        host.run(f"podman build {BUILD_OPTIONS} --file packaging/Dockerfile --tag {IMAGE} .")
         archive.unlink(missing_ok=True)
         host.run(f"podman save --output {shlex.quote(str(archive))} {IMAGE}")
     return archive

@@ -1,5 +1,6 @@
 """Debian's Podman in a sandbox, with storage of its own."""
 
+import shlex
 import tempfile
 from collections.abc import Generator
 from contextlib import contextmanager
@@ -8,12 +9,12 @@ from pathlib import Path
 from tests.deploy.packages import WORK, install_debian
 from tests.deploy.sandbox import Sandbox, sandbox
 
-OPEN_FILES = 4096
+ULIMITS = {"nofile": 4096, "nproc": 4096}
 """Podman's default limits can exceed the hard limits of the test process, and a container then fails to start."""
 
 CONFIGURATION = f"""
 [containers]
-default_ulimits = ["nofile={OPEN_FILES}:{OPEN_FILES}", "nproc=4096:4096"]
+default_ulimits = {[f"{name}={limit}:{limit}" for name, limit in ULIMITS.items()]}
 log_driver = "k8s-file"
 
 [engine]
@@ -36,5 +37,7 @@ def podman() -> Generator[Sandbox]:
         configuration = Path(storage, "containers.conf")
         configuration.write_text(CONFIGURATION)
         host.environment["CONTAINERS_CONF"] = str(configuration)
-        host.run("mount --bind . /var/lib", Path(storage))
+        # Podman's default format, OCI, has no HEALTHCHECK.
+        host.environment["BUILDAH_FORMAT"] = "docker"
+        host.run(f"mount --bind {shlex.quote(storage)} /var/lib")
         yield host

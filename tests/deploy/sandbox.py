@@ -35,16 +35,19 @@ read -r || true
 class Sandbox:
     """Runs commands in the namespaces of `pid`, with no variable of the test process."""
 
-    def __init__(self, pid: int, cgroups: list[Path]) -> None:
+    def __init__(self, pid: int, cgroups: list[Path], folder: Path = ROOT) -> None:
         self.pid = pid
+        self.folder = folder
         self.environment = {"PATH": SYSTEM_PATH}
         self._cgroups = cgroups
 
-    def command(self, script: str, folder: Path = ROOT) -> list[str]:
-        enter = ["nsenter", f"--target={self.pid}", *NAMESPACES, f"--wdns={folder}"]
+    def command(self, script: str, folder: Path | None = None) -> list[str]:
+        enter = ["nsenter", f"--target={self.pid}", *NAMESPACES, f"--wdns={folder or self.folder}"]
         return in_cgroups(self._cgroups, [*enter, "bash", "-eu", "-o", "pipefail", "-c", script])
 
-    def run(self, script: str, folder: Path = ROOT, *, check: bool = True, timeout: float = COMMAND_SECONDS) -> str:
+    def run(
+        self, script: str, folder: Path | None = None, *, check: bool = True, timeout: float = COMMAND_SECONDS
+    ) -> str:
         """Runs a shell script and returns its standard output. With `check=False`, it returns the errors too."""
         result = subprocess.run(
             self.command(script, folder),
@@ -57,6 +60,20 @@ class Sandbox:
         )
         assert not check or result.returncode == 0, f"a command failed in:\n{script}\n{result.stdout}{result.stderr}"
         return (result.stdout if check else result.stdout + result.stderr).strip()
+
+    def nested(self, pid: int) -> Sandbox:
+        """Returns the sandbox of a container that runs in this one."""
+        return Sandbox(pid, self._cgroups, Path("/root"))
+
+    @contextmanager
+    def network(self) -> Generator[None]:
+        """Moves the calling thread, and the threads that it starts meanwhile, into the sandbox's network."""
+        with open("/proc/thread-self/ns/net") as outside, open(f"/proc/{self.pid}/ns/net") as inside:
+            os.setns(inside, os.CLONE_NEWNET)
+            try:
+                yield
+            finally:
+                os.setns(outside, os.CLONE_NEWNET)
 
 
 def in_cgroups(cgroups: list[Path], command: list[str]) -> list[str]:
@@ -73,6 +90,7 @@ def only_child(pid: int) -> int:
 def sandbox() -> Generator[Sandbox]:
     """Creates a sandbox that has no network interface but loopback, and sees only its own cgroups."""
     assert os.geteuid() == 0, "the deployment tests create namespaces and cgroups; run them as root"
+    assert Path("/sys/fs/cgroup/memory").is_mount(), "the deployment tests need the memory controller of cgroup v1"
     install_debian("iproute2")
     with temporary_cgroups() as cgroups:
         unshare = ["unshare", *NAMESPACES, "--fork", "--kill-child", "--mount-proc", "bash", "-euc", INIT]
