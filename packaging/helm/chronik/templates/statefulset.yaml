@@ -139,6 +139,8 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 6
             failureThreshold: 6
+            # The kubelet runs the preStop hook before this restart too, and a hung node never reports that it is safe to stop.
+            terminationGracePeriodSeconds: 10
           {{- if and .Values.stopWaitSeconds (ge (int .Values.replicas) 3) }}
           lifecycle:
             preStop:
