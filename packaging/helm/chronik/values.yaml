@@ -49,9 +49,9 @@ skipChecksAtRevision: 0
 
 # When a pod on an empty volume regains its vote: never, safe or always.
 autoReadmit: safe
-# How long a terminating pod waits for `health --safe-to-stop`. Kubernetes needs a limit, so the default is ten years.
-# 0 disables the wait.
-stopWaitSeconds: 315360000
+# How long a terminating pod waits for `health --safe-to-stop` before it stops anyway. No kubectl command can end a wait
+# that has begun. 0 disables the wait.
+stopWaitSeconds: 600
 
 ports:
   kafka: 9092
