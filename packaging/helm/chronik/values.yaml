@@ -43,8 +43,8 @@ updateStrategy: RollingUpdate
 # Pods that are created while this is true run no node, so that you can restore or recover their volumes with
 # `kubectl exec`. It implies OnDelete.
 maintenance: false
-# The chart rejects an upgrade while a pod is not ready, or if it would drop a node that has not been removed. It skips
-# these checks for the revision of the release with this number, which the error message names.
+# The chart rejects an upgrade while a pod is not ready, if it would drop a node that has not been removed, or if the new
+# image cannot work with the running nodes. It skips these checks for the revision of the release with this number.
 skipChecksAtRevision: 0
 
 # When a pod on an empty volume regains its vote: never, safe or always.
