@@ -11,9 +11,11 @@ from pathlib import Path
 import pytest
 import yaml
 
-from tests.support.paths import ROOT
+from tests.support.markdown import code_blocks
+from tests.support.paths import DOCS, ROOT
 
 CHART = "packaging/helm/chronik"
+BLOCKS = code_blocks(DOCS / "operating/kubernetes.md")
 SECONDS = 90
 LOOKUP = """{{- define "chronik.lookup" -}}
 {{- get (fromJson LIVE) (print .kind "/" .name) | default dict | toJson -}}
@@ -36,21 +38,10 @@ def helm(*arguments: str) -> subprocess.CompletedProcess[str]:
     )
 
 
-def render(
-    *arguments: str,
-    chart: Path = ROOT / CHART,
-    defaults: Path | None = None,
-    live: Mapping[tuple[str, str], dict] | None = None,
-) -> Objects:
-    """Returns the objects of a release named `chronik`.
-
-    `live` is what the chart finds in the API server. `defaults` replaces the chart's `values.yaml`, as the installed
-    chart's file does with `--reuse-values`.
-    """
+def render(*arguments: str, live: Mapping[tuple[str, str], dict] | None = None) -> Objects:
+    """Returns the objects of a release named `chronik`. `live` is what the chart finds in the API server."""
     with tempfile.TemporaryDirectory() as folder:
-        copy = shutil.copytree(chart, Path(folder, "chronik"))
-        if defaults:
-            shutil.copy(defaults, copy / "values.yaml")
+        copy = shutil.copytree(ROOT / CHART, Path(folder, "chronik"))
         if live:
             by_name = json.dumps({"/".join(key): item for key, item in live.items()})
             (copy / "templates/_lookup.tpl").write_text(LOOKUP.replace("LIVE", json.dumps(by_name)))
