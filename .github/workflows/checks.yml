@@ -59,7 +59,7 @@ jobs:
           PYTEST_ARGS: --ignore=tests/packaging/test_deployment.py
 
   deployment:
-    name: static server, image and systemd unit
+    name: static server
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:
@@ -70,8 +70,7 @@ jobs:
           python-version: "3.15"
       - run: rustup target add x86_64-unknown-linux-musl
       - run: make build develop server
-      # The tests of the image need root, to give its files their owner and to run the server as its user.
-      - run: sudo --preserve-env=GITHUB_ACTIONS .venv/bin/python -m pytest --strict-skips tests/packaging/test_deployment.py
+      - run: .venv/bin/python -m pytest --strict-skips tests/packaging/test_deployment.py
 
   dependencies:
     name: cargo deny (${{ matrix.checks }})

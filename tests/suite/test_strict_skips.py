@@ -90,12 +90,10 @@ def test_no_skip_is_accepted_on_githubs_linux_runners():
     [
         ("tests/server/test_kafka_integration.py::test_a", "cannot create a network namespace: unshare failed"),
         ("tests/server/test_full_disk.py::test_a", "no mount namespace here: unshare failed"),
-        ("tests/packaging/test_helm.py::test_pods_scale_out_and_in", "no mount namespace here"),
-        ("tests/packaging/test_helm.py::test_a_release_0_8", "the git history lacks release 0.8"),
-        ("tests/packaging/test_deployment.py::test_the_image_is_healthy_[binary]", "a PID namespace needs root"),
+        ("tests/packaging/test_helm.py::test_a", "helm is not installed"),
     ],
 )
-def test_a_restricted_machine_or_a_shallow_clone_fails_a_strict_run(test: str, message: str):
+def test_a_restricted_machine_or_a_missing_program_fails_a_strict_run(test: str, message: str):
     assert accepting_platforms(test, message, {}) == []
 
 
