@@ -80,12 +80,16 @@ test: check-tools ## run format, lint and type checks, the Rust tests, and the P
 	@bash .ci/stages $@ $(TEST_STAGES)
 
 .PHONY: test-all
-test-all: check-tools ## run make test and make test-extended, with all Python tests against the optimized wheel
+test-all: check-tools ## run make test, make test-extended and make test-long, with all Python tests against the optimized wheel
 	@bash .ci/stages $@ $(TEST_STAGES) $(EXTENDED_STAGES) test-python-all
 
 .PHONY: test-extended
 test-extended: check-tools ## test the Rust development tools, and run the extended Python tests against the optimized wheel
 	@bash .ci/stages $@ $(EXTENDED_STAGES) test-python-extended
+
+.PHONY: test-long
+test-long: install ## run the Python tests that take minutes each: the heap, installs from source, and small runs of the long tools
+	$(PYTEST) -m "extended(long=True)" $(PYTEST_ARGS)
 
 # These three targets check other platforms on x86-64 Linux. They install their tools, some of them with apt-get.
 .PHONY: test-windows
@@ -336,8 +340,8 @@ test-python: ## run the Python tests that are not marked as extended, against th
 	$(PYTEST) -m "not extended" $(PYTEST_ARGS)
 
 .PHONY: test-python-extended
-test-python-extended: ## run the Python tests that are marked as extended, against the installed package
-	$(PYTEST) -m extended $(PYTEST_ARGS)
+test-python-extended: ## run the Python tests that are marked as extended but not as long, against the installed package
+	$(PYTEST) -m "extended and not extended(long=True)" $(PYTEST_ARGS)
 
 .PHONY: test-python-all
 test-python-all: ## run all Python tests against the installed package

@@ -23,9 +23,6 @@ jobs:
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v6
-        with:
-          # The upgrade tests of the Helm chart read an earlier release from the history.
-          fetch-depth: 0
       - uses: ./.github/actions/rust
       - uses: actions/setup-python@v6
         with:
@@ -51,12 +48,13 @@ jobs:
           cache: false
       # The runner already has Chromium, PowerShell and helm. `.ci/run` unpacks promtool.
       - run: sudo apt-get update && sudo apt-get install --yes fish fonts-dejavu-core strace zsh
-      - name: Allow the user namespaces of Kafka's tests, the full-disk tests and the pod tests
+      - name: Allow the user namespaces of Kafka's tests and the full-disk tests
         run: sudo sysctl --write kernel.apparmor_restrict_unprivileged_userns=0
       - run: bash .ci/run
         env:
           # The job `deployment` runs this file.
           PYTEST_ARGS: --ignore=tests/packaging/test_deployment.py
+      - run: make test-long STRICT_SKIPS=1
 
   deployment:
     name: static server

@@ -16,6 +16,7 @@ from chronik.testing import Connection, decode_records, encode_batch
 from tests.support.disks import NO_DISK_FAULTS, can_delay_disks
 from tests.support.paths import ROOT
 from tests.support.servers import SERVER, Servers, single_server
+from tests.support.tiers import long
 from tests.tools.bench import jit, machine, raw_load
 from tests.tools.bench.brokers import create_topic
 from tests.tools.bench.headlines import BACKLOG_CHART, CHART, LATENCY_CHART, README, derived_files
@@ -122,7 +123,7 @@ def test_the_small_lz4_batch_declares_blocks_of_4_mib():
     assert len(decode_records(batch)) == 10
 
 
-@pytest.mark.extended(reason="runs benchmarks on server processes")
+@long("runs benchmarks on server processes")
 def test_the_raw_loads_count_each_batch_once_and_fail_on_an_error(tmp_path):
     batch = encode_batch([bytes(100_000)] * 2)
     with single_server(tmp_path / "data") as server:
@@ -198,7 +199,7 @@ def test_a_request_that_the_client_abandons_does_not_hide_its_pauses():
     assert log.idle_seconds(0, 60) == 10
 
 
-@pytest.mark.extended(reason="runs benchmarks on server processes, and needs openssl and prlimit")
+@long("runs benchmarks on server processes, and needs openssl and prlimit")
 @pytest.mark.parametrize(
     "name",
     [
@@ -222,7 +223,7 @@ def test_a_measurement_runs_at_a_small_size(name, tmp_path):
     assert all(row[CHRONIK][0].isdigit() for row in cells.values())
 
 
-@pytest.mark.extended(reason="runs benchmarks on server processes")
+@long("runs benchmarks on server processes")
 @pytest.mark.parametrize(
     ("name", "columns"),
     [
@@ -242,7 +243,7 @@ def test_a_measurement_of_reads_runs_at_a_small_size(name, columns, tmp_path):
         assert all(figure[0].isdigit() for figure in row.values() if figure)
 
 
-@pytest.mark.extended(reason="runs benchmarks on server processes")
+@long("runs benchmarks on server processes")
 @pytest.mark.parametrize("name", ["stalled-disk", "slow-syncs", "full-links", "cut-link", "idle-nodes"])
 def test_a_measurement_of_slow_parts_runs_at_a_small_size(name, tmp_path):
     if name in ("stalled-disk", "slow-syncs") and not can_delay_disks():
@@ -252,7 +253,7 @@ def test_a_measurement_of_slow_parts_runs_at_a_small_size(name, tmp_path):
     assert all(figure[0].isdigit() for row in cells.values() for figure in row.values())
 
 
-@pytest.mark.extended(reason="runs benchmarks on server processes")
+@long("runs benchmarks on server processes")
 def test_the_cloud_disk_is_measured_at_a_small_size(tmp_path):
     if not can_delay_disks():
         pytest.skip(NO_DISK_FAULTS)

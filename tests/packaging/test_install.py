@@ -14,6 +14,7 @@ import pytest
 
 from tests.support.markdown import code_blocks
 from tests.support.paths import DOCS, ROOT, rust_crates
+from tests.support.tiers import long
 
 BIN = Path(sys.executable).parent
 CARGO = shutil.which("cargo")
@@ -106,7 +107,7 @@ def test_uv_watches_every_source_of_the_wheel_and_no_build_output():
 
 @pytest.mark.timeout(BUILD_TIMEOUT_SECONDS)
 @pytest.mark.skipif(not (ROOT / ".git").exists(), reason="not a git checkout")
-@pytest.mark.extended(reason="compiles and installs the package")
+@long("compiles and installs the package")
 def test_git_url_and_source_archive_install_and_run_the_demo(archive, build_variables):
     # The clone comes last, because it lacks uncommitted changes and the archive would reuse whatever it compiles.
     assert DEMO_VERDICT in check_package(str(archive), build_variables)

@@ -6,11 +6,12 @@ import sys
 import pytest
 
 from tests.support.paths import ROOT
+from tests.support.tiers import long
 
 TIMEOUT_SECONDS = 600
 
 
-@pytest.mark.extended(reason="moves hundreds of megabytes")
+@long("moves hundreds of megabytes")
 @pytest.mark.timeout(TIMEOUT_SECONDS)
 def test_workload_delivers_and_receives_all_its_records():
     # The workload raises an error for a record that is rejected or does not arrive.

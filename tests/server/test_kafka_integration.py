@@ -2,6 +2,7 @@
 
 import pytest
 
+from tests.support.tiers import long
 from tests.tools.kafka_tests.__main__ import main
 from tests.tools.kafka_tests.jvm import missing_requirement
 
@@ -16,7 +17,7 @@ TESTS = (
     "UserScramCredentialsCommandTest",
 )
 
-pytestmark = [pytest.mark.extended(reason="needs a JDK, Maven and unshare"), pytest.mark.timeout(TIMEOUT_SECONDS)]
+pytestmark = [long("needs a JDK, Maven and unshare"), pytest.mark.timeout(TIMEOUT_SECONDS)]
 
 
 @pytest.fixture

@@ -5,9 +5,10 @@ from pathlib import Path
 import pytest
 
 from tests.support.platforms import needs_proc
+from tests.support.tiers import long
 from tests.tools.soak.run import run
 
-pytestmark = [pytest.mark.extended(reason="runs the soak tool"), needs_proc]
+pytestmark = [long("runs the soak tool"), needs_proc]
 
 
 @pytest.mark.timeout(600)

@@ -1,4 +1,4 @@
-"""Markers for tests that are in the extended tier only because of their duration."""
+"""Markers that assign a test to a tier because of its duration."""
 
 from collections.abc import Collection, Iterable
 
@@ -8,6 +8,11 @@ import pytest
 def slow(reason: str) -> pytest.MarkDecorator:
     """Marks an extended test that needs no other program. `-m "extended(slow=True)"` selects these tests."""
     return pytest.mark.extended(reason=reason, slow=True)
+
+
+def long(reason: str) -> pytest.MarkDecorator:
+    """Marks a test that takes minutes of CPU time. `make test-long` runs it instead of `make test-extended`."""
+    return pytest.mark.extended(reason=reason, long=True)
 
 
 def with_slow(values: Iterable[object], slow_values: Collection[object], reason: str) -> list[object]:

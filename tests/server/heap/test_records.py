@@ -20,7 +20,7 @@ from chronik.testing import Connection
 from tests.support.listeners import HOST
 from tests.support.registry import Registry
 from tests.support.servers import ENVIRONMENT, SERVER
-from tests.support.tiers import slow
+from tests.support.tiers import long
 from tests.tools.parity import batches
 from tests.tools.soak.client import TIMEOUT_MS, TIMEOUT_SECONDS, TRANSACTION, Fields, produce_errors, produce_request
 from tests.tools.soak.servers import MIB, web
@@ -423,7 +423,7 @@ SCENARIOS = {
 }
 
 
-@slow("writes and reads more data than the memory limit")
+@long("writes and reads more data than the memory limit")
 @pytest.mark.parametrize(
     ("scenario", "load"), [(scenario, load) for scenario, loads in SCENARIOS.items() for load in loads]
 )

@@ -11,7 +11,7 @@ import pytest
 from chronik._chronik import encode_columns, encode_request
 from chronik.testing import Connection, encode_batch
 from tests.support.servers import PEER_SECRET, UNRESTRICTED_ACLS
-from tests.support.tiers import slow
+from tests.support.tiers import long
 from tests.tools.soak.client import TRANSACTION, Fields, produce_errors, produce_request
 
 ITEMS_MAX = 10_000
@@ -301,7 +301,7 @@ def response_bytes(client: Connection, request: Request, encoded: tuple[int, byt
     return length
 
 
-@slow("sends the largest requests of every API")
+@long("sends the largest requests of every API")
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize("shape", ["distinct", "repeated", "filled"])
 def test_the_heap_stays_within_the_limit(cluster, shape):
