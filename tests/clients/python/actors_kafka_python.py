@@ -1,12 +1,16 @@
 """The job `actors` for kafka-python."""
 
+import logging
 from contextlib import closing
 from typing import Any
 
 from actors import POLL_MS, Actor, label, serve
 from kafka import ConsumerRebalanceListener, KafkaConsumer, KafkaProducer, TopicPartition
 from kafka.errors import CommitFailedError, KafkaError, KafkaTimeoutError, RebalanceInProgressError
+from kafka.producer.transaction_manager import TransactionState
 from kafka.structs import OffsetAndMetadata
+
+FLUSH_CHECK_SECONDS = 5
 
 
 class KafkaPythonActor(Actor):
@@ -48,9 +52,19 @@ class KafkaPythonActor(Actor):
     def begin(self) -> None:
         self.client.begin_transaction()
 
+    def _flush(self) -> None:
+        """Waits without a timeout, and logs a known fault of the library if that is the cause of the wait."""
+        while True:
+            try:
+                return self.client.flush(FLUSH_CHECK_SECONDS)
+            except KafkaTimeoutError:
+                # Only a completed epoch bump leaves a transaction in this state before the application has ended it.
+                if self.client._transaction_manager._current_state == TransactionState.READY:
+                    logging.getLogger(__name__).warning("records are still queued after an epoch bump")
+
     def end(self, commit: str) -> None:
         # These calls have no timeout, and the library itself repeats requests after retriable errors.
-        self.client.flush()
+        self._flush()
         if commit == "true":
             try:
                 self.client.commit_transaction()

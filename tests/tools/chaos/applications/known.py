@@ -47,6 +47,13 @@ KNOWN_FAULTS = (
         logged="Got an exception when trying to find a node to send a transactional request",
     ),
     KnownFault(
+        "kafka-python 3.0 neither sends nor fails the records that are queued when it bumps its epoch in a transaction",
+        [Violation.STUCK],
+        libraries=["kafka-python"],
+        roles=[Role.TRANSACTIONAL],
+        logged="records are still queued after an epoch bump",
+    ),
+    KnownFault(
         "kafka-python 3.0 loses the class of a response if two threads create it at the same time",
         [Violation.STUCK, Violation.DIED],
         libraries=["kafka-python"],
