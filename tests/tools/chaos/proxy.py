@@ -157,8 +157,12 @@ class Link:
             self._server = await asyncio.start_server(self._accept, "127.0.0.1", self.port, limit=CHUNK_BYTES)
             self._server.sockets[0].setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, RECEIVE_BUFFER_BYTES)
 
-    def stop_listening(self) -> None:
+    async def stop_listening(self) -> None:
         if self._server is not None:
+            # asyncio never closes a connection that it has accepted but not set up when its server closes. The client
+            # would wait for its own timeout, so the server stops accepting now, and closes after the pending setups.
+            asyncio.get_running_loop().remove_reader(self._server.sockets[0].fileno())
+            await asyncio.sleep(0)
             self._server.close()
             self._server = None
 
@@ -220,7 +224,7 @@ async def execute_command(links: dict[str, Link], command: dict[str, Any]) -> di
     if "reset" in command:
         links[command["reset"]].reset()
     elif "refuse" in command and command["is_refused"]:
-        links[command["refuse"]].stop_listening()
+        await links[command["refuse"]].stop_listening()
     elif "refuse" in command:
         await links[command["refuse"]].listen()
     elif "overtake" in command:
