@@ -4,11 +4,11 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from tests.deploy.docker import Container, docker, enable_compose
-from tests.deploy.packages import INSTALL_SECONDS
-from tests.deploy.sandbox import COMMAND_SECONDS
-from tests.deploy.usage import WAIT_SECONDS, Orders, logged_setting, manual_scripts
 from tests.support.polling import poll_slowly
+from tests.tools.deploy.docker import Container, docker, enable_compose
+from tests.tools.deploy.packages import INSTALL_SECONDS
+from tests.tools.deploy.sandbox import COMMAND_SECONDS
+from tests.tools.deploy.usage import WAIT_SECONDS, Orders, logged_setting, manual_scripts
 
 pytestmark = pytest.mark.timeout(2 * INSTALL_SECONDS)
 

@@ -4,9 +4,9 @@ import re
 
 import pytest
 
-from tests.deploy.docker import Container, docker
-from tests.deploy.packages import INSTALL_SECONDS
-from tests.deploy.usage import Orders, logged_setting, manual_scripts
+from tests.tools.deploy.docker import Container, docker
+from tests.tools.deploy.packages import INSTALL_SECONDS
+from tests.tools.deploy.usage import Orders, logged_setting, manual_scripts
 
 pytestmark = pytest.mark.timeout(2 * INSTALL_SECONDS)
 

@@ -7,13 +7,13 @@ import subprocess
 import pytest
 
 import chronik
-from tests.deploy.chart_release import UPGRADE, Release
-from tests.deploy.image import IMAGE, build_image_archive
-from tests.deploy.kubernetes_cluster import import_image, kubernetes
-from tests.deploy.kubernetes_ledger import Ledger
 from tests.support.certificates import CertificateAuthority
 from tests.support.chart import CHART
 from tests.support.paths import ROOT
+from tests.tools.deploy.chart_release import UPGRADE, Release
+from tests.tools.deploy.image import IMAGE, build_image_archive
+from tests.tools.deploy.kubernetes_cluster import import_image, kubernetes
+from tests.tools.deploy.kubernetes_ledger import Ledger
 from tests.tools.upgrade.old_release import COMMITS
 
 TEST_SECONDS = 1200

@@ -4,10 +4,10 @@ import shlex
 
 import pytest
 
-from tests.deploy.packages import INSTALL_SECONDS
-from tests.deploy.systemd import debian_machine
-from tests.deploy.usage import WAIT_SECONDS, Orders, logged_setting, manual_scripts
 from tests.support.polling import poll_slowly
+from tests.tools.deploy.packages import INSTALL_SECONDS
+from tests.tools.deploy.systemd import debian_machine
+from tests.tools.deploy.usage import WAIT_SECONDS, Orders, logged_setting, manual_scripts
 
 pytestmark = pytest.mark.timeout(2 * INSTALL_SECONDS)
 

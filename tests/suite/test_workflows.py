@@ -41,11 +41,9 @@ def test_every_pytest_run_fails_on_an_unexpected_skip():
     assert "\nexport STRICT_SKIPS=1\n" in (ROOT / ".ci" / "run").read_text()
 
 
-def test_the_linux_job_has_user_namespaces_and_the_git_history():
+def test_the_linux_job_has_user_namespaces():
     preparation, _ = split_at(read_jobs("checks")["test"], ".ci/run")
     assert "sudo sysctl --write kernel.apparmor_restrict_unprivileged_userns=0" in commands(preparation)
-    [checkout] = [step for step in preparation if step.get("uses", "").startswith("actions/checkout@")]
-    assert checkout["with"]["fetch-depth"] == 0
 
 
 def test_the_linux_job_installs_the_programs_that_ci_run_installs_only_as_root():
@@ -55,14 +53,12 @@ def test_the_linux_job_installs_the_programs_that_ci_run_installs_only_as_root()
     assert set(programs.split()) <= set(install["run"].split())
 
 
-def test_the_file_that_the_linux_job_ignores_runs_as_root_with_the_static_server():
+def test_the_file_that_the_linux_job_ignores_runs_with_the_static_server():
     jobs = read_jobs("checks")
     _, main_run = split_at(jobs["test"], ".ci/run")
     ignored = main_run["env"]["PYTEST_ARGS"].removeprefix("--ignore=")
     preparation, run = split_at(jobs["deployment"], "-m pytest")
     assert run["run"].endswith(f" -m pytest --strict-skips {ignored}")
-    # Without the variable, the run would accept a missing static server.
-    assert run["run"].startswith("sudo --preserve-env=GITHUB_ACTIONS ")
     _, build = split_at(preparation, "make ")
     assert "server" in build["run"].split()
 

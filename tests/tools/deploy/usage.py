@@ -7,9 +7,9 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 
 from chronik.testing import wait_for
-from tests.deploy.sandbox import Sandbox
 from tests.support.markdown import code_blocks
 from tests.support.paths import DOCS
+from tests.tools.deploy.sandbox import Sandbox
 
 WAIT_SECONDS = 120
 LARGE_RECORD_BYTES = 512 << 10

@@ -6,8 +6,8 @@ from collections.abc import Generator
 from contextlib import contextmanager
 from pathlib import Path
 
-from tests.deploy.packages import WORK, install_debian
-from tests.deploy.sandbox import Sandbox, sandbox
+from tests.tools.deploy.packages import WORK, install_debian
+from tests.tools.deploy.sandbox import Sandbox, sandbox
 
 ULIMITS = {"nofile": 4096, "nproc": 4096}
 """Podman's default limits can exceed the hard limits of the test process, and a container then fails to start."""

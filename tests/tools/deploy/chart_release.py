@@ -6,10 +6,10 @@ import sys
 from pathlib import Path
 from typing import Any
 
-from tests.deploy.kubernetes_cluster import NODE_NAME, WAIT_SECONDS, poll, wait_for_success
-from tests.deploy.sandbox import Sandbox
 from tests.support.chart import BLOCKS, CHART
 from tests.support.paths import ROOT
+from tests.tools.deploy.kubernetes_cluster import NODE_NAME, WAIT_SECONDS, poll, wait_for_success
+from tests.tools.deploy.sandbox import Sandbox
 
 UPGRADE = f"helm upgrade chronik {CHART} --reuse-values"
 VOLUMES = 16

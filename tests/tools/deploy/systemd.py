@@ -8,10 +8,10 @@ from collections.abc import Generator
 from contextlib import contextmanager
 from pathlib import Path
 
-from tests.deploy.packages import INSTALL_SECONDS, WORK, install_debian
-from tests.deploy.sandbox import SYSTEM_PATH, Sandbox, only_child, sandbox
 from tests.support.paths import ROOT
 from tests.support.polling import poll_slowly
+from tests.tools.deploy.packages import INSTALL_SECONDS, WORK, install_debian
+from tests.tools.deploy.sandbox import SYSTEM_PATH, Sandbox, only_child, sandbox
 
 BOOT_SECONDS = 120
 DEBIAN = WORK / "debian"

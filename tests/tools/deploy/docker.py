@@ -6,12 +6,12 @@ from collections.abc import Generator
 from contextlib import contextmanager
 from typing import Any
 
-from tests.deploy.image import BUILD_ARGUMENTS, BUILD_OPTIONS, import_certificates
-from tests.deploy.packages import install_conda, install_debian
-from tests.deploy.podman import ULIMITS, podman
-from tests.deploy.sandbox import Sandbox
-from tests.deploy.usage import WAIT_SECONDS
 from tests.support.polling import poll_slowly
+from tests.tools.deploy.image import BUILD_ARGUMENTS, BUILD_OPTIONS, import_certificates
+from tests.tools.deploy.packages import install_conda, install_debian
+from tests.tools.deploy.podman import ULIMITS, podman
+from tests.tools.deploy.sandbox import Sandbox
+from tests.tools.deploy.usage import WAIT_SECONDS
 
 SOCKET = "/run/podman.sock"
 

@@ -7,9 +7,9 @@ from collections.abc import Generator
 from contextlib import contextmanager
 from pathlib import Path
 
-from tests.deploy.cgroups import temporary_cgroups
-from tests.deploy.packages import install_debian
 from tests.support.paths import ROOT
+from tests.tools.deploy.cgroups import temporary_cgroups
+from tests.tools.deploy.packages import install_debian
 
 COMMAND_SECONDS = 180
 NAMESPACES = ["--cgroup", "--ipc", "--mount", "--net", "--pid", "--uts"]

@@ -3,10 +3,10 @@
 import shlex
 from pathlib import Path
 
-from tests.deploy.packages import WORK, install_debian
-from tests.deploy.podman import podman
-from tests.deploy.sandbox import Sandbox
 from tests.support.paths import ROOT
+from tests.tools.deploy.packages import WORK, install_debian
+from tests.tools.deploy.podman import podman
+from tests.tools.deploy.sandbox import Sandbox
 
 IMAGE = "localhost/chronik:latest"
 """The name of the image in the archive."""

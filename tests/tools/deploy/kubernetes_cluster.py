@@ -14,9 +14,9 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from chronik.testing import wait_for
-from tests.deploy.packages import install_conda, install_debian
-from tests.deploy.sandbox import Sandbox, sandbox
 from tests.support.certificates import CertificateAuthority
+from tests.tools.deploy.packages import install_conda, install_debian
+from tests.tools.deploy.sandbox import Sandbox, sandbox
 
 DEBIAN_PACKAGES = ("containerd", "runc", "containernetworking-plugins", "catatonit", "nftables", "openssl")
 CONDA_PACKAGES = ("kubernetes-server", "kubernetes-client", "kubernetes-helm", "etcd", "coredns")

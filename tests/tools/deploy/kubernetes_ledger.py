@@ -8,9 +8,9 @@ from collections.abc import Generator
 from contextlib import contextmanager
 from pathlib import Path
 
-from tests.deploy import kubernetes_client
-from tests.deploy.chart_release import Release
-from tests.deploy.kubernetes_cluster import WAIT_SECONDS, poll
+from tests.tools.deploy import kubernetes_client
+from tests.tools.deploy.chart_release import Release
+from tests.tools.deploy.kubernetes_cluster import WAIT_SECONDS, poll
 
 CLIENT = shlex.join([sys.executable, "-P", kubernetes_client.__file__])
 

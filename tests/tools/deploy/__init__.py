@@ -1,0 +1,1 @@
+"""Runs systemd, Podman and Kubernetes in private namespaces, for the tests in `tests/deploy`."""
