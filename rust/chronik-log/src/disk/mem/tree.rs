@@ -1,7 +1,7 @@
 //! The directories and file names of a [`MemDisk`](super::MemDisk), both as they are now and as a power cut
 //! would leave them.
 //!
-//! A partition's directory has only a few files, so its entries are stored in a vector instead of a map.
+//! Most directories have only a few files, so their entries are stored in a sorted vector, which is smaller than a map.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -54,25 +54,25 @@ impl Directory {
     }
 
     fn find(&self, name: &str) -> Option<&Arc<Inode>> {
-        self.live.iter().find(|(entry_name, _)| &**entry_name == name).map(|(_, inode)| inode)
+        search(&self.live, name).ok().map(|index| &self.live[index].1)
     }
 }
 
-fn apply_operation(names: &mut DirectoryEntries, operation: &DirectoryOperation) {
-    match operation {
-        DirectoryOperation::Create(name, inode) => {
-            names.retain(|(entry_name, _)| entry_name != name);
-            names.push((name.clone(), Arc::clone(inode)));
-        }
-        DirectoryOperation::Remove(name) => names.retain(|(entry_name, _)| entry_name != name),
-        DirectoryOperation::Rename(from, to) => {
-            if names.iter().any(|(entry_name, _)| entry_name == from) {
-                names.retain(|(entry_name, _)| entry_name != to);
-            }
-            for (entry_name, _) in names.iter_mut().filter(|(entry_name, _)| entry_name == from) {
-                *entry_name = to.clone();
-            }
-        }
+fn search(entries: &DirectoryEntries, name: &str) -> Result<usize, usize> {
+    entries.binary_search_by(|(entry_name, _)| (**entry_name).cmp(name))
+}
+
+fn apply_operation(entries: &mut DirectoryEntries, operation: &DirectoryOperation) {
+    let mut take = |name| search(entries, name).ok().map(|index| entries.remove(index).1);
+    let (name, inode) = match operation {
+        DirectoryOperation::Create(name, inode) => (name, Some(Arc::clone(inode))),
+        DirectoryOperation::Remove(name) => return drop(take(name)),
+        DirectoryOperation::Rename(from, to) => (to, take(from)),
+    };
+    let Some(inode) = inode else { return };
+    match search(entries, name) {
+        Ok(index) => entries[index].1 = inode,
+        Err(index) => entries.insert(index, (name.clone(), inode)),
     }
 }
 
@@ -104,9 +104,7 @@ impl DirectoryTree {
 
     pub(super) fn file_names(&self, dir: &str) -> Vec<String> {
         let live = self.dirs.get(dir).map_or(&[][..], |directory| &directory.live);
-        let mut names: Vec<String> = live.iter().map(|(name, _)| name.to_string()).collect();
-        names.sort();
-        names
+        live.iter().map(|(name, _)| name.to_string()).collect()
     }
 
     pub(super) fn has_dir(&self, dir: &str) -> bool {
@@ -199,7 +197,6 @@ impl DirectoryTree {
                 (dir.to_string(), name.to_string(), inode.content.lock().synced_bytes())
             }));
         }
-        files.sort();
         files
     }
 
