@@ -55,6 +55,8 @@ pub struct Totals {
     pub rules: BTreeMap<String, RuleTotals>,
     /// How often each known fault showed, by name.
     pub known_faults: BTreeMap<&'static str, RuleTotals>,
+    /// The seeds of the schedules that have started and not ended, at most one per thread.
+    pub running: BTreeSet<u64>,
     /// Real time that the campaign took.
     pub elapsed: Duration,
 }
@@ -122,8 +124,10 @@ impl Campaign {
                         {
                             return;
                         }
+                        totals.lock().running.insert(seed);
                         let outcome = run(&(self.draw)(seed, self.duration_ms), OutputMode::Quiet);
                         let mut totals = totals.lock();
+                        totals.running.remove(&seed);
                         on_outcome(&outcome, &totals);
                         totals.add(outcome, started.elapsed());
                         if totals.failures.len() >= self.failures_max {

@@ -88,8 +88,11 @@ impl Run {
                 print_findings(outcome);
             }
             print_new_known_faults(outcome, totals);
-            if completed.is_multiple_of(PROGRESS_EVERY) {
-                println!("{completed} schedules");
+            // A schedule that never ends can be replayed only if its seed is known.
+            if completed.is_multiple_of(PROGRESS_EVERY)
+                || limit.is_some_and(|limit| started.elapsed() >= limit)
+            {
+                println!("{completed} schedules; still running: {:?}", totals.running);
             }
         });
         print_faults(&totals);
