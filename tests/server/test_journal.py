@@ -1,14 +1,16 @@
 """The journal of a data directory: its replay after a machine crash, and the commands that read such a directory."""
 
 import os
+import re
 import shutil
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
 import chronik
 from chronik.testing import Connection
 from tests.support.backups import TIMEOUT, command, serve, tree, values
-from tests.support.journals import TOPIC, produce_until_journaled, write_and_cut_power
+from tests.support.journals import TOPIC, produce, produce_until_journaled, write_and_cut_power
 from tests.support.ports import free_ports
 from tests.support.tiers import slow
 
@@ -36,10 +38,14 @@ def stored_values(data):
         return [value.decode() for value in values(server.address, TOPIC)]
 
 
-def test_acknowledged_records_are_restored_from_the_journal_by_a_start_a_backup_and_a_restore(written, tmp_path):
+def dumped_values(data):
+    return re.findall(r"order-\d+", command(data, "dump", "--topic", TOPIC, "--json"))
+
+
+def test_acknowledged_records_are_read_from_the_journal_by_a_dump_a_backup_a_restore_and_a_start(written, tmp_path):
     data, backup = tmp_path / "data", tmp_path / "backup"
     before = tree(data)
-    assert "the newest records are only in node/journal" in command(data, "dump", code=1)
+    assert dumped_values(data) == written
     command(data, "backup", backup)
     for source in (backup, data):
         command(tmp_path / f"from-{source.name}", "restore", source)
@@ -107,6 +113,24 @@ def test_a_backup_of_a_running_node_includes_the_journaled_records(tmp_path):
         command(tmp_path / "data", "backup", tmp_path / "backup")
     command(tmp_path / "restored", "restore", tmp_path / "backup")
     assert stored_values(tmp_path / "restored") == written
+
+
+def test_a_dump_of_a_busy_node_has_every_acknowledged_record_and_reports_no_corruption(tmp_path):
+    data = tmp_path / "data"
+    with serve(data) as server, Connection(server.address, timeout=TIMEOUT) as connection, ThreadPoolExecutor() as pool:
+        written = produce_until_journaled(connection, data)
+        for _ in range(5):
+            acknowledged, dumped = len(written), pool.submit(dumped_values, data)
+            while not dumped.done():
+                produce(connection, written, 1)
+            assert dumped.result()[:acknowledged] == written[:acknowledged]
+
+
+def test_a_killed_node_restores_the_records_that_it_had_not_written_to_their_segment(tmp_path):
+    data = tmp_path / "data"
+    with serve(data) as server, Connection(server.address, timeout=TIMEOUT) as connection:
+        written = produce_until_journaled(connection, data)
+    assert stored_values(data) == written
 
 
 @pytest.mark.parametrize("stopped", ["cluster", "node"])

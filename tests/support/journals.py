@@ -33,6 +33,17 @@ def produce_until_journaled(connection: Connection, data: Path) -> list[str]:
     return written
 
 
+def wait_for_segment(data: Path, value: str) -> Path:
+    """Waits until the node has written a value to its segment, and returns that file."""
+
+    def find() -> list[Path]:
+        return [path for path in data.glob("*/*.log") if value.encode() in path.read_bytes()]
+
+    wait_for(find, TIMEOUT, "a record in its segment")
+    (segment,) = find()
+    return segment
+
+
 def write_and_cut_power(data: Path, unsynced_records: int = 20, large_records: int = 0) -> list[str]:
     """Kills a busy server, and removes its last writes from their segment as a power failure would.
 
@@ -40,7 +51,7 @@ def write_and_cut_power(data: Path, unsynced_records: int = 20, large_records: i
     """
     with serve(data) as server, Connection(server.address, timeout=TIMEOUT) as connection:
         written = produce_until_journaled(connection, data)
-        (segment,) = (path for path in data.glob("*/*.log") if written[-1].encode() in path.read_bytes())
+        segment = wait_for_segment(data, written[-1])
         length = segment.stat().st_size
         produce(connection, written, unsynced_records)
         produce(connection, written, large_records, padding=200_000)

@@ -165,6 +165,10 @@ pub(crate) const JOURNAL_FREE_SPACE_FACTOR: u64 = 16;
 pub const JOURNAL_APPEND_BYTES_MAX: usize = 256 << 10;
 /// The writeback of a journaled segment starts when this many of its bytes wait for the next checkpoint.
 pub const JOURNAL_WRITEBACK_BYTES: usize = 256 << 10;
+/// A segment's journaled appends are written when this many bytes of them are in memory.
+pub const WRITE_BEHIND_CHUNK_BYTES: usize = 512 << 10;
+/// The journal's size divided by this number bounds the appends of all segments that are only in memory.
+pub const WRITE_BEHIND_RING_DIVISOR: u64 = 4;
 /// Maximum number of threads with which a checkpoint or a replay syncs files, and the fewest files for each.
 pub(crate) const FILE_SYNC_THREADS_MAX: usize = 16;
 pub(crate) const FILES_PER_SYNC_THREAD_MIN: usize = 32;
@@ -172,7 +176,7 @@ pub(crate) const FILES_PER_SYNC_THREAD_MIN: usize = 32;
 pub(crate) const REPLAY_SYNC_FILES_MAX: usize = 512;
 /// Maximum size of one read or write of the journal.
 pub(crate) const JOURNAL_IO_BYTES_MAX: usize = 1 << 20;
-/// How often a read-only tool compares the journal with the segments before it reports a difference.
+/// How often a read-only tool reads the journal before it reports a fault.
 pub(crate) const JOURNAL_CHECK_ATTEMPTS_MAX: usize = 5;
 
 /// The attempts to read a sector before it counts as unreadable, which is treated like corruption.

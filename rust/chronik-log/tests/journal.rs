@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use chronik_log::journal::{Journal, JournalConfig, JournaledDisk, ReplayMode, is_replay_needed, replay};
-use chronik_log::limits::{JOURNAL_APPEND_BYTES_MAX, JOURNAL_WRITEBACK_BYTES};
+use chronik_log::journal::{Journal, JournalConfig, JournaledDisk, ReplayMode, ReplayedDisk, replay};
+use chronik_log::limits::{JOURNAL_APPEND_BYTES_MAX, WRITE_BEHIND_CHUNK_BYTES, WRITE_BEHIND_RING_DIVISOR};
 use chronik_log::*;
 use chronik_wire::types::{DirectoryId, NodeId};
 
@@ -18,6 +18,14 @@ fn open_log(disk: Arc<dyn Disk>, dir: &str) -> Result<PartitionLog, LogError> {
 
 fn entries_of(log: &PartitionLog) -> Vec<Entry> {
     log.entries(Index(1), log.last_index().next(), u64::MAX).unwrap()
+}
+
+fn view_of(disk: impl Disk + 'static) -> ReplayedDisk {
+    ReplayedDisk::open(Arc::new(disk)).unwrap()
+}
+
+fn segment_of(disk: &dyn Disk, dir: &str) -> String {
+    disk.list(dir).unwrap().into_iter().find(|name| name.ends_with(".log")).unwrap()
 }
 
 /// Logs that share a journal, and the entries that they have reported as durable.
@@ -51,6 +59,11 @@ impl Node {
 
     fn log(&mut self, dir: &str) -> &mut PartitionLog {
         self.logs.get_mut(dir).unwrap()
+    }
+
+    /// Returns the bytes of each log that its stored segment lacks.
+    fn unwritten_bytes(&self, files: &MemDisk) -> [u64; 3] {
+        LOGS.map(|dir| self.logs[dir].size_bytes() - files.file_length(dir, &segment_of(files, dir)).unwrap())
     }
 
     fn append(&mut self, dir: &str, bytes: usize) -> Result<(), LogError> {
@@ -157,18 +170,117 @@ fn logs_share_one_sync_unless_the_ring_is_full() {
 }
 
 #[test]
-fn only_a_busy_segment_is_written_back_before_the_checkpoint() {
+fn only_a_busy_segment_is_written_and_written_back_before_the_checkpoint() {
+    let files = MemDisk::new();
+    let mut node = Node::with_journal(&files, 16 * LARGE_RING);
+    let rounds: [_; 9] = std::array::from_fn(|_| {
+        node.append(LOGS[0], WRITE_BEHIND_CHUNK_BYTES / 4).unwrap();
+        assert_eq!(syncs_of_one_round(&mut node, &files), 1);
+        node.journal.maintain().unwrap();
+        let [busy, quiet, _] = node.unwritten_bytes(&files);
+        assert!(quiet > 0);
+        (busy * 4 / WRITE_BEHIND_CHUNK_BYTES as u64, files.writeback_count())
+    });
+    assert_eq!(rounds, [(1, 0), (2, 0), (3, 0), (0, 1), (1, 1), (2, 1), (3, 1), (0, 2), (1, 2)]);
+    node.journal.checkpoint().unwrap();
+    assert_eq!(node.unwritten_bytes(&files), [0; 3]);
+}
+
+#[test]
+fn unwritten_bytes_are_bounded_and_count_as_memory_and_as_used_space() {
     let files = MemDisk::new();
     let mut node = Node::with_journal(&files, LARGE_RING);
-    let writebacks: [u64; 10] = std::array::from_fn(|round| {
-        if round == 6 {
-            node.journal.checkpoint().unwrap();
-        }
-        node.append("t-1", JOURNAL_WRITEBACK_BYTES / 4).unwrap();
-        assert_eq!(syncs_of_one_round(&mut node, &files), 1);
-        files.writeback_count()
-    });
-    assert_eq!(writebacks, [0, 0, 0, 1, 1, 1, 1, 1, 1, 2]);
+    node.log(LOGS[0]).set_config(Arc::new(LogConfig { tail_bytes: 0, ..LogConfig::default() })).unwrap();
+    files.set_quota(Some(100 * LARGE_RING));
+    let mut most = 0;
+    for _ in 0..150 {
+        node.write_rounds(1).unwrap();
+        let unwritten = node.unwritten_bytes(&files);
+        let total: u64 = unwritten.iter().sum();
+        assert!(node.log(LOGS[0]).tail_memory_bytes() as u64 >= unwritten[0]);
+        assert_eq!(
+            node.disk.available_bytes().unwrap().unwrap() + total,
+            files.available_bytes().unwrap().unwrap()
+        );
+        most = most.max(total);
+    }
+    let limit = LARGE_RING / WRITE_BEHIND_RING_DIVISOR;
+    assert!((limit - 2_000..=limit).contains(&most), "{most}");
+    node.log(LOGS[0]).clear_tail_cache();
+    assert_eq!((node.unwritten_bytes(&files)[0], node.log(LOGS[0]).tail_memory_bytes()), (0, 0));
+}
+
+#[test]
+fn every_reader_of_a_segment_sees_its_unwritten_appends() {
+    type Reader<'a> = &'a dyn Fn(&Node, &str) -> u64;
+    let dir = LOGS[0];
+    let length = |file: Arc<dyn DiskFile>| file.read_at(0, file.len() as usize, 0).unwrap().len() as u64;
+    let readers: [Reader; 4] = [
+        &|node, name| length(node.disk.open(dir, name).unwrap()),
+        &|node, name| length(node.disk.pin(dir, name)().unwrap()),
+        &|node, name| {
+            node.disk.create_dir("copy").unwrap();
+            node.disk.duplicate(dir, name, "copy").unwrap();
+            length(node.disk.open("copy", name).unwrap())
+        },
+        &|node, _| node.logs[dir].verify_all().map(|()| node.logs[dir].size_bytes()).unwrap(),
+    ];
+    for read in readers {
+        let root = tempfile::tempdir().unwrap();
+        let files: Arc<dyn Disk> = Arc::new(FileDisk::open(root.path()).unwrap());
+        let mut node = Node::new(Arc::clone(&files), LARGE_RING);
+        node.journal.maintain().unwrap();
+        node.write_rounds(3).unwrap();
+        let (name, size) = (segment_of(&*files, dir), node.log(dir).size_bytes());
+        assert!(files.open(dir, &name).unwrap().len() < size);
+        node.log(dir).set_config(Arc::new(LogConfig { tail_bytes: 0, ..LogConfig::default() })).unwrap();
+        assert_eq!(entries_of(node.log(dir)), node.durable[dir]);
+        assert_eq!(read(&node, &name), size);
+    }
+}
+
+#[test]
+fn view_of_a_running_node_has_its_synced_entries_and_ignores_later_ones() {
+    let files = MemDisk::new();
+    let mut node = Node::with_journal(&files, LARGE_RING);
+    node.write_rounds(3).unwrap();
+    let (view, end): (Arc<dyn Disk>, _) = (Arc::new(view_of(files.clone())), node.log(LOGS[0]).log_end());
+    node.term += 1;
+    node.write_rounds(2).unwrap();
+    node.term += 1;
+    node.write_rounds(1).unwrap();
+    let inspected = inspect::LogFiles::open(&view, LOGS[0]).unwrap();
+    assert_eq!((inspected.log_end(), inspected.corruptions().len()), (end, 0));
+}
+
+#[test]
+fn acknowledged_appends_use_the_reserve_if_the_disk_fills_before_they_are_written() {
+    let files = MemDisk::new();
+    let mut node = Node::with_journal(&files, LARGE_RING);
+    node.write_rounds(3).unwrap();
+    files.set_quota(Some(files.used_bytes()));
+    node.journal.flush().unwrap();
+    assert_eq!(node.unwritten_bytes(&files), [0; 3]);
+    files.set_quota(Some(files.used_bytes()));
+    assert!(matches!(node.append(LOGS[0], 10), Err(LogError::DiskFull { .. })));
+    files.set_quota(None);
+    node.journal.checkpoint().unwrap();
+    node.write_rounds(1).unwrap();
+    assert!(!node.unwritten_bytes(&files).contains(&0) && files.reserved_bytes() == LARGE_RING);
+}
+
+#[test]
+fn failed_background_write_is_repeated_from_where_it_stopped() {
+    let files = MemDisk::new();
+    let mut node = Node::with_journal(&files, LARGE_RING);
+    node.write_rounds(3).unwrap();
+    let scope = FileScope::everywhere().with_suffix(".log");
+    files.inject_fault(FaultPlan { fault: DiskFault::Write, scope, skip: 0, times: 1 });
+    assert!(node.journal.checkpoint().is_err());
+    assert_eq!(syncs_of_one_round(&mut node, &files), 1);
+    node.journal.remove().unwrap();
+    files.crash(UnsyncedPolicy::Drop);
+    node.assert_durable(&files, "");
 }
 
 #[test]
@@ -249,7 +361,7 @@ fn power_cut_at_any_point_loses_no_synced_entry() {
                 1 => files.simulate_process_kill(),
                 _ => files.crash(UnsyncedPolicy::Torn { seed }),
             }
-            replays += u32::from(is_replay_needed(&files).unwrap());
+            replays += u32::from(view_of(files.clone()).is_replay_needed);
             // The power fails again during the replay.
             files.cut_power_after((changes + seed * 5) % 25);
             let _ = replay(&files, ReplayMode::Strict);
@@ -342,6 +454,7 @@ fn unreadable_checkpoint_copy_or_segment_does_not_prevent_the_replay() {
         let files = MemDisk::new();
         let mut node = Node::with_journal(&files, SMALL_RING);
         node.write_rounds(1).unwrap();
+        node.journal.flush().unwrap();
         files.simulate_process_kill();
         let scope = FileScope::everywhere().with_suffix(suffix);
         files.inject_fault(FaultPlan { fault: DiskFault::Read, scope, skip: 0, times: 1 });
@@ -381,7 +494,7 @@ fn missing_or_shortened_file_is_reported_unless_the_loss_is_accepted() {
         }
         let error = replay(&files, ReplayMode::Strict).unwrap_err().to_string();
         assert!(error.starts_with(&format!("node/{name} ")), "{error}");
-        assert_eq!(is_replay_needed(&files).unwrap_err().to_string(), error);
+        assert!(error.starts_with(&view_of(files.clone()).corruption.unwrap()));
         assert_eq!(replay(&files, ReplayMode::Salvage).unwrap(), 0);
         assert_eq!(files.list("node").unwrap(), ["identity"]);
     }
@@ -391,8 +504,7 @@ fn missing_or_shortened_file_is_reported_unless_the_loss_is_accepted() {
 fn salvage_restores_the_records_before_the_corruption_and_overwrites_no_other_data() {
     let (files, _) = crashed_node();
     assert!((0..2).all(|bit| files.flip_bit("node", "journal", 4_096, bit)));
-    let name = files.list(LOGS[0]).unwrap().into_iter().find(|name| name.ends_with(".log")).unwrap();
-    files.open(LOGS[0], &name).unwrap().append(&["newer entries".into()]).unwrap();
+    files.open(LOGS[0], &segment_of(&files, LOGS[0])).unwrap().append(&["newer entries".into()]).unwrap();
     assert_eq!(replay(&files, ReplayMode::Salvage).unwrap(), 2, "the first round of the other logs");
 }
 
@@ -402,6 +514,7 @@ fn salvage_after_a_kill_makes_the_entries_of_unreadable_records_durable() {
     let mut node = Node::with_journal(&files, LARGE_RING);
     node.term += 1;
     node.write_rounds(3).unwrap();
+    node.journal.flush().unwrap();
     files.simulate_process_kill();
     files.remove("node", "journal-checkpoint").unwrap();
     replay(&files, ReplayMode::Salvage).unwrap();
@@ -467,15 +580,12 @@ fn real_files_are_restored_after_the_ring_has_wrapped() {
     node.journal.maintain().unwrap();
     node.write_rounds(4).unwrap();
     node.journal.checkpoint().unwrap();
-    let synced_bytes = node.log(LOGS[0]).size_bytes();
+    assert!(!view_of(ReadOnlyDisk::new(root.path())).is_replay_needed);
     node.write_rounds(3).unwrap();
     let durable = std::mem::take(&mut node.durable);
     drop(node);
-    assert!(!is_replay_needed(&ReadOnlyDisk::new(root.path())).unwrap());
-    let name = files.list(LOGS[0]).unwrap().into_iter().find(|name| name.ends_with(".log")).unwrap();
-    files.open(LOGS[0], &name).unwrap().truncate(synced_bytes).unwrap();
-    assert!(is_replay_needed(&ReadOnlyDisk::new(root.path())).unwrap());
-    assert_eq!(replay(&*files, ReplayMode::Strict).unwrap(), 3);
+    assert!(view_of(ReadOnlyDisk::new(root.path())).is_replay_needed);
+    assert_eq!(replay(&*files, ReplayMode::Strict).unwrap(), 6);
     assert_eq!(entries_of(&open_log(files, LOGS[0]).unwrap()), durable[LOGS[0]]);
 }
 

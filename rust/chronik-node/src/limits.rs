@@ -205,6 +205,8 @@ pub const SYNC_THREAD_STACK_BYTES: usize = 256 << 10;
 pub const SLOW_SYNC_JOB_TIME: Duration = Duration::from_millis(100);
 /// The maximum time between two checkpoints of a journal. A journal that is unused for a whole interval is removed.
 pub const JOURNAL_CHECKPOINT_INTERVAL: Duration = Duration::from_secs(30);
+/// The interval at which all journaled appends are written to their segments, however few they are.
+pub const WRITE_BEHIND_INTERVAL: Duration = Duration::from_secs(1);
 /// The maximum number of sync jobs queued for a node's disk thread.
 pub const SYNC_JOBS_MAX: usize = 1_024;
 

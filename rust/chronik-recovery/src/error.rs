@@ -11,11 +11,6 @@ use crate::limits::BACKUP_ATTEMPTS_MAX;
 pub enum RecoveryError {
     #[error("the directory holds no data of a cluster; set --data-dir to the data directory of a node")]
     NoCluster,
-    #[error(
-        "the machine has crashed, and the newest records are only in node/journal; start the node once, which \
-         replays the journal, and try again"
-    )]
-    UnreplayedJournal,
     #[error("the metadata log is unusable: {0}; use the data of another node")]
     CorruptMetadata(String),
     #[error("{partition} is corrupt: {cause}; use another backup")]

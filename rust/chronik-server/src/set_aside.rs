@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use chronik_admin::format::{self, Align};
 use chronik_broker::stored::{partition_of_directory, read_label, read_metadata};
+use chronik_log::journal::ReplayedDisk;
 use chronik_log::{Disk, ReadOnlyDisk, SetAsideReason, directory_bytes, read_owner, set_aside_reason};
 use chronik_wire::messages::describe_log_dirs::METADATA_TOPIC;
 use chronik_wire::types::PartitionKey;
@@ -79,7 +80,7 @@ fn print(text: &str) -> Result<(), String> {
 }
 
 fn find(data_dir: &Path) -> Result<Vec<SetAsideDirectory>, Box<dyn Error>> {
-    let disk: Arc<dyn Disk> = Arc::new(ReadOnlyDisk::new(data_dir));
+    let disk: Arc<dyn Disk> = Arc::new(ReplayedDisk::open(Arc::new(ReadOnlyDisk::new(data_dir)))?);
     let node = read_owner(&*disk)?.ok_or("no node has used this directory; check --data-dir")?;
     let image = read_metadata(&disk)?;
     let mut found = Vec::new();

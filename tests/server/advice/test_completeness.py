@@ -28,7 +28,6 @@ REPORTED_ELSEWHERE = {
     "RecoveryError::NoCluster": "backup",
     "RecoveryError::NoMetadata": "backup",
     "RecoveryError::NoValidCut": "backup",
-    "RecoveryError::UnreplayedJournal": "dump",
     "RecoveryError::Write": "backup",
     "ServeError::Remove": "remove",
 }

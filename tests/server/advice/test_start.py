@@ -207,7 +207,7 @@ def cut_power(site):
     with Connection(site[1].address, timeout=TIMEOUT) as connection:
         written = journals.produce_until_journaled(connection, site[1].data)
         site.configure(journals.TOPIC, {"retention.ms": TOPIC_CONFIG["retention.ms"]})
-        (segment,) = (path for path in site[1].data.glob("*/*.log") if written[-1].encode() in path.read_bytes())
+        segment = journals.wait_for_segment(site[1].data, written[-1])
         length = segment.stat().st_size
         journals.produce(connection, written, 20)
     site[1].kill()
@@ -236,6 +236,6 @@ def test_a_corrupt_journal_is_replayed_up_to_the_corruption(prepare):
     corrupt_bytes(site[1].data, written[-5], "node/journal")
     plan = site.run_quoted(site.failed_start(1), code=1)
     assert "Replay it up to the corruption" in plan
-    site.expect_loss(plan, journals.TOPIC, f"records from offset {len(written) - 20} on", kept=written[:-5])
+    site.expect_loss(plan, journals.TOPIC, f"records from offset {len(written) - 5} on", kept=written[:-5])
     follow(site, site.run_quoted(plan.splitlines()[-1]), "Start the node", node=1)
     site.verify()

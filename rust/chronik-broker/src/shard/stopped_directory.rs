@@ -4,7 +4,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use chronik_log::{Disk, LogError, Salvage, is_marked_diverged, journal, read_owner};
+use chronik_log::journal::ReplayedDisk;
+use chronik_log::{Disk, LogError, Salvage, is_marked_diverged, read_owner};
 use chronik_metadata::{MetaImage, UNCONFIRMED_ACLS};
 use chronik_wire::types::PartitionKey;
 
@@ -72,6 +73,9 @@ pub fn find_faults(
     fsync: bool,
     on_progress: &mut dyn FnMut(u64, u64),
 ) -> Result<Vec<Fault>, LogError> {
+    let mut replayed = ReplayedDisk::open(Arc::clone(disk))?;
+    let (is_replay_needed, journal_problem) = (replayed.is_replay_needed, replayed.corruption.take());
+    let disk: &Arc<dyn Disk> = &(Arc::new(replayed) as _);
     let image = unless_corrupt(read_metadata(disk))?.unwrap_or_default();
     let is_replaceable = count_nodes(&**disk, &image)? >= REPLICAS_MIN;
     let beyond_repair = |cause: &str| {
@@ -82,16 +86,6 @@ pub fn find_faults(
     };
     let Some(node) = unless_corrupt(read_owner(&**disk))?.flatten() else {
         return beyond_repair("node/identity is missing or corrupt.");
-    };
-    let journal_problem = match journal::is_replay_needed(&**disk) {
-        Ok(false) => None,
-        // The logs cannot be verified while they lack the journal's records.
-        Ok(true) => {
-            let plan = "Replay the journal. The logs were not verified.".to_owned();
-            return Ok(vec![Fault::of_node(Cure::Start, plan)]);
-        }
-        Err(LogError::CorruptJournal { problem }) => Some(problem),
-        Err(error) => return Err(error),
     };
     let dir = directory_name(PartitionKey::META, 0);
     if is_marked_diverged(&**disk, &dir)? {
@@ -110,9 +104,12 @@ pub fn find_faults(
     else {
         return beyond_repair("The metadata log is missing or corrupt.");
     };
-    let problem = journal_problem.unwrap_or_default();
-    let describe = |step| describe_step(step, consent, &inspection, &problem, disk);
+    let problem = journal_problem.as_deref().unwrap_or_default();
+    let describe = |step| describe_step(step, consent, &inspection, problem, disk);
     let mut faults = steps.into_iter().map(describe).collect::<Result<Vec<_>, _>>()?;
+    if is_replay_needed && journal_problem.is_none() {
+        faults.insert(0, Fault::of_node(Cure::Start, "Replay the journal.".to_owned()));
+    }
     if inspection.lost_metadata.is_none() && verified_end(&**disk, &dir, fsync)?.is_none() {
         let plan = "Replace the corrupt entries of the metadata log with its snapshot.";
         faults.push(Fault::of_node(Cure::Start, plan.to_owned()));
@@ -147,12 +144,9 @@ fn describe_step(
             Cure::CopyFromPeers,
             format!("{journal_problem}. Copy its records from the other nodes."),
         ),
-        Step::SalvageJournal => Fault::of_node(
-            Cure::AcceptAll,
-            format!(
-                "{journal_problem}. Replay it up to the corruption, which may restore some of the records below."
-            ),
-        ),
+        Step::SalvageJournal => {
+            Fault::of_node(Cure::AcceptAll, format!("{journal_problem}. Replay it up to the corruption."))
+        }
         Step::FetchMetadataEntries => Fault::of_node(
             Cure::CopyFromPeers,
             format!("Copy the corrupt entries of the metadata log from the other nodes. {IF_INTACT}"),

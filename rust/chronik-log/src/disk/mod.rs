@@ -83,6 +83,17 @@ pub trait DiskFile: Send + Sync + fmt::Debug {
     /// [`DiskError::Full`], the file is unchanged.
     fn append(&self, buffers: &[Bytes]) -> Result<u64, DiskError>;
 
+    /// Works like [`append`](DiskFile::append), but the bytes may stay in memory until a later write or the next sync. Until
+    /// then, the death of the process loses them, and only handles from the same [`Disk`] can read them.
+    fn append_buffered(&self, buffers: &[Bytes]) -> Result<u64, DiskError> {
+        self.append(buffers)
+    }
+
+    /// Returns the size of the buffered appends that are still in memory.
+    fn unwritten_bytes(&self) -> usize {
+        0
+    }
+
     /// Overwrites bytes in place, extending the file if necessary. A gap reads as zeros.
     fn write_at(&self, position: u64, bytes: &[u8]) -> Result<(), DiskError>;
 
@@ -156,6 +167,9 @@ pub trait AppendJournal {
         vote: u64,
     ) -> Option<PendingCommit>;
 
+    /// Writes the [buffered](DiskFile::append_buffered) appends of the files in `dir`.
+    fn flush_dir(&self, dir: &str) -> Result<(), DiskError>;
+
     /// Blocks until the files in `dir` are durable without the journal, and no replay can change them. It must be called
     /// before queued bytes are replaced.
     fn revoke(&self, dir: &str) -> Result<(), DiskError>;
@@ -206,11 +220,7 @@ pub trait Disk: Send + Sync + fmt::Debug {
     /// Keeps a file readable until the result is dropped, even if the file is removed or replaced meanwhile. Errors
     /// are reported when the file is opened.
     fn pin(&self, dir: &str, name: &str) -> PinnedFile {
-        let (file, path) = (self.open(dir, name).map_err(|error| error.to_string()), format!("{dir}/{name}"));
-        Arc::new(move || {
-            file.clone()
-                .map_err(|cause| DiskError::from_io("pin", path.as_ref(), std::io::Error::other(cause)))
-        })
+        pin_opened(self, dir, name)
     }
 
     /// Returns the size of the removed files that pins keep on the volume.
@@ -278,6 +288,14 @@ pub trait Disk: Send + Sync + fmt::Debug {
     fn volume_bytes(&self) -> Result<Option<u64>, DiskError> {
         Ok(None)
     }
+}
+
+/// Pins a file by keeping it open.
+pub(crate) fn pin_opened(disk: &(impl Disk + ?Sized), dir: &str, name: &str) -> PinnedFile {
+    let (file, path) = (disk.open(dir, name).map_err(|error| error.to_string()), format!("{dir}/{name}"));
+    Arc::new(move || {
+        file.clone().map_err(|cause| DiskError::from_io("pin", path.as_ref(), std::io::Error::other(cause)))
+    })
 }
 
 fn sync_each(files: &[Arc<dyn DiskFile>]) -> Result<(), DiskError> {

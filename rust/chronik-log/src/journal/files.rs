@@ -114,6 +114,11 @@ pub(super) fn remove(disk: &dyn Disk) -> Result<(), DiskError> {
     disk.list(DIR)?.iter().filter(is_leftover).try_for_each(|name| disk.remove(DIR, name))
 }
 
+/// Whether the disk has a journal that a replay would read.
+pub(super) fn exists(disk: &dyn Disk) -> Result<bool, DiskError> {
+    find(disk).map(|[has_ring, ..]| has_ring)
+}
+
 fn find(disk: &dyn Disk) -> Result<[bool; 3], DiskError> {
     let names = disk.list(DIR)?;
     Ok([RING, CHECKPOINT, UNUSED_RING].map(|expected| names.iter().any(|name| name == expected)))

@@ -8,28 +8,18 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::format::{self, Checkpoint};
+use super::unwritten::total_bytes;
 use crate::disk::DiskFile;
-use crate::limits::JOURNAL_WRITEBACK_BYTES;
 
 /// Appends leave this fraction of the ring free for revocations.
 const RESERVED_FRACTION: u64 = 8;
 
 /// A segment or state file for which a replay may find records.
-#[derive(Default)]
 struct JournaledSegment {
     /// The first sector of the commit with its newest record.
     last_commit: u64,
     /// Kept open, so that its sync reports any writeback error. `None` after the file was removed.
     file: Option<Arc<dyn DiskFile>>,
-    /// The bytes that were appended since the last checkpoint or writeback.
-    dirty_bytes: usize,
-}
-
-/// A record that waits for its commit.
-pub(super) struct QueuedWrite {
-    pub(super) commit: u64,
-    /// Whether the file has so many dirty bytes that its writeback should start after the commit.
-    pub(super) needs_writeback: bool,
 }
 
 pub(super) struct Ledger {
@@ -69,24 +59,20 @@ impl Ledger {
         self.is_closed || self.used_sectors(0) >= self.checkpoint.ring_sectors / 2
     }
 
-    /// Queues the record of a write to `file`. Returns `None` if the journal is closed or full.
+    /// Queues the record of a write to `file`, and returns its commit. Returns `None` if the journal is closed or full.
     pub(super) fn queue_write(
         &mut self,
         path: String,
         file: &Arc<dyn DiskFile>,
         header: Bytes,
         chunks: Vec<Bytes>,
-    ) -> Option<QueuedWrite> {
+    ) -> Option<u64> {
         if self.is_closed {
             return None;
         }
-        let bytes = total_bytes(&chunks);
         let commit = self.queue(header, chunks, self.checkpoint.ring_sectors / RESERVED_FRACTION)?;
-        let segment = self.by_path.entry(path).or_default();
-        let needs_writeback = segment.dirty_bytes + bytes >= JOURNAL_WRITEBACK_BYTES;
-        let dirty_bytes = if needs_writeback { 0 } else { segment.dirty_bytes + bytes };
-        *segment = JournaledSegment { last_commit: commit, file: Some(Arc::clone(file)), dirty_bytes };
-        Some(QueuedWrite { commit, needs_writeback })
+        self.by_path.insert(path, JournaledSegment { last_commit: commit, file: Some(Arc::clone(file)) });
+        Some(commit)
     }
 
     /// Queues a revocation and returns its commit, or `None` if the ring is full.
@@ -151,10 +137,5 @@ impl Ledger {
     pub(super) fn on_checkpoint(&mut self, checkpoint: Checkpoint) {
         self.checkpoint = checkpoint;
         self.by_path.retain(|_, segment| segment.last_commit >= checkpoint.first_sector);
-        self.by_path.values_mut().for_each(|segment| segment.dirty_bytes = 0);
     }
-}
-
-fn total_bytes(chunks: &[Bytes]) -> usize {
-    chunks.iter().map(Bytes::len).sum()
 }

@@ -1,13 +1,12 @@
 //! A node's write-ahead journal, which makes the appends to many logs durable with one write and one sync.
 //!
 //! Without it, every log needs its own sync, and that sync must also store the new length of the segment. The journal
-//! is a ring of fixed size that holds copies of recent appends. Logs still write their segments immediately, and only
-//! crash recovery reads the journal.
+//! is a ring of fixed size that holds copies of recent appends. A running node never reads it.
 //!
 //! 1. A log *queues* its unsynced appends and its new vote when it takes a sync batch.
 //! 2. The first batch that runs *commits* everything that is queued, for all logs and shards.
-//! 3. A background *checkpoint* syncs the segments, which frees their part of the ring. Busy segments are written back
-//!    in steps before that, because commits would wait behind one large write.
+//! 3. The appends stay in memory until a background thread writes them to their segment in one large chunk (see
+//!    [`buffers`]). Later, a *checkpoint* syncs the segments, which frees their part of the ring.
 //! 4. After a crash, [`replay`] writes the records that follow the checkpoint to the segments, and removes the journal.
 //!    It runs before any log is opened, so log recovery finds the same files as if they had been synced.
 //!
@@ -16,15 +15,15 @@
 //!
 //! No sync depends on the journal. While it is absent, full or failing, a log syncs its segment instead. It is created
 //! only once a node has synced often, and removed when the node stops.
-//!
-//! While the journal exists, the disk reserve is larger by the journal's size. Other programs may fill the volume
-//! after a power failure, and the replay must still be able to write every record.
 
+mod buffers;
 mod disk;
 mod files;
 mod format;
 mod ledger;
 mod replay;
+mod reserve;
+mod unwritten;
 mod view;
 mod writer;
 
@@ -41,10 +40,12 @@ use crate::disk::{AppendJournal, Disk, DiskError, DiskFile, PendingCommit};
 use crate::error::LogError;
 use crate::limits::{JOURNAL_BYTES_MAX, JOURNAL_FREE_SPACE_FACTOR, JOURNAL_SYNCS_MIN};
 use crate::state::STATE_FILE;
+use buffers::{Wake, WriteBuffers};
+use reserve::ReplayReserve;
 use writer::Writer;
 
 pub use disk::JournaledDisk;
-pub use replay::{ReplayMode, is_replay_needed, replay};
+pub use replay::{ReplayMode, replay};
 pub use view::ReplayedDisk;
 
 /// Settings of a [`Journal`].
@@ -66,27 +67,29 @@ impl Default for JournalConfig {
 pub struct Journal {
     disk: Arc<dyn Disk>,
     config: JournalConfig,
-    wake: Box<dyn Fn() + Send + Sync>,
+    wake: Wake,
     /// `None` while the journal has no files.
     writer: Mutex<Option<Arc<Writer>>>,
     /// The number of syncs that tried to use the journal since its last creation or removal.
     syncs: AtomicU64,
     /// Serializes creation, checkpoints and removal.
     maintenance: Mutex<()>,
-    /// The part of the disk reserve that is kept for a replay. It is locked while the reserve changes.
-    replay_reserve_bytes: Mutex<u64>,
+    reserve: Arc<ReplayReserve>,
+    buffers: Arc<WriteBuffers>,
 }
 
 impl Journal {
-    fn new(disk: Arc<dyn Disk>, config: JournalConfig, wake: Box<dyn Fn() + Send + Sync>) -> Journal {
+    fn new(disk: Arc<dyn Disk>, config: JournalConfig, wake: Wake) -> Journal {
+        let reserve = Arc::new(ReplayReserve::new(Arc::clone(&disk)));
         Journal {
+            buffers: Arc::new(WriteBuffers::new(config.bytes, Arc::clone(&reserve), Arc::clone(&wake))),
+            reserve,
             disk,
             config,
             wake,
             writer: Mutex::default(),
             syncs: AtomicU64::new(0),
             maintenance: Mutex::default(),
-            replay_reserve_bytes: Mutex::default(),
         }
     }
 
@@ -100,7 +103,8 @@ impl Journal {
         self.syncs.load(Ordering::Relaxed)
     }
 
-    /// Creates the journal if it is needed, checkpoints it if it is half full, or removes it if it has failed.
+    /// Creates the journal if it is needed, checkpoints it if it is half full, or removes it if it has failed. Otherwise,
+    /// writes the segments that have collected enough appends.
     ///
     /// # Errors
     /// The disk fails. No data is at risk, and the call can be repeated.
@@ -112,8 +116,16 @@ impl Journal {
                 writer.take_write_error().map_or(Ok(()), |error| Err(error.into()))
             }
             Some(writer) if writer.ledger().needs_maintenance() => Ok(self.checkpoint()?),
-            Some(_) => Ok(()),
+            Some(_) => Ok(self.buffers.flush_due()?),
         }
+    }
+
+    /// Writes all appends that are only in memory to their segments.
+    ///
+    /// # Errors
+    /// The disk fails. No data is at risk, and the call can be repeated.
+    pub fn flush(&self) -> Result<(), DiskError> {
+        self.buffers.flush("")
     }
 
     /// Syncs the segments, so that the committed records are no longer needed. On a nearly full disk it removes
@@ -124,7 +136,13 @@ impl Journal {
         }
         let _guard = self.maintenance.lock();
         let Some(writer) = self.writer() else { return Ok(()) };
-        writer.checkpoint()
+        // Unlike a failed sync, a failed write can be repeated, so it must not close the journal.
+        self.flush()?;
+        writer.checkpoint()?;
+        // A write to a full disk has disabled the buffers, and may have used a part of the reserve.
+        self.reserve.grow_to(self.config.bytes)?;
+        self.buffers.set_enabled(true);
+        Ok(())
     }
 
     /// Syncs the segments and durably removes the journal's files.
@@ -133,11 +151,13 @@ impl Journal {
     /// The disk fails. The files then remain for the replay at the next start.
     pub fn remove(&self) -> Result<(), DiskError> {
         let _guard = self.maintenance.lock();
+        self.buffers.set_enabled(false);
+        self.flush()?;
         if let Some(writer) = self.writer() {
             writer.close()?;
             files::remove(&*self.disk)?;
             *self.writer.lock() = None;
-            self.release_replay_reserve();
+            self.reserve.release(u64::MAX);
         }
         self.syncs.store(0, Ordering::Relaxed);
         Ok(())
@@ -173,26 +193,14 @@ impl Journal {
         self.syncs.store(0, Ordering::Relaxed);
         if self.has_free_space(JOURNAL_FREE_SPACE_FACTOR)? {
             let created = self
-                .reserve_for_replay()
+                .reserve
+                .grow_to(self.config.bytes)
                 .and_then(|()| Writer::create(Arc::clone(&self.disk), self.config.bytes));
-            let writer = created.inspect_err(|_| self.release_replay_reserve())?;
+            let writer = created.inspect_err(|_| _ = self.reserve.release(u64::MAX))?;
             *self.writer.lock() = Some(Arc::new(writer));
+            self.buffers.set_enabled(true);
         }
         Ok(())
-    }
-
-    fn reserve_for_replay(&self) -> Result<(), DiskError> {
-        let mut reserved_bytes = self.replay_reserve_bytes.lock();
-        let before = self.disk.reserved_bytes();
-        let grown = self.disk.grow_reserve(before + self.config.bytes);
-        // A failed attempt may have allocated a part.
-        *reserved_bytes = self.disk.reserved_bytes().saturating_sub(before);
-        grown
-    }
-
-    fn release_replay_reserve(&self) {
-        let mut reserved_bytes = self.replay_reserve_bytes.lock();
-        self.disk.release_reserved(std::mem::take(&mut *reserved_bytes));
     }
 
     fn queue_write(
@@ -218,22 +226,14 @@ impl Journal {
             let (writer, file) = (Arc::clone(&writer), Arc::clone(file));
             return Some(Box::new(move || writer.sync_segments(&prefix).and_then(|()| file.sync())));
         }
-        let (queued, needs_maintenance) =
+        let (commit, needs_maintenance) =
             (ledger.queue_write(path, file, header, chunks), ledger.needs_maintenance());
         drop(ledger);
         if needs_maintenance {
             (self.wake)();
         }
-        let (queued, file) = (queued?, Arc::clone(file));
-        Some(Box::new(move || {
-            if !writer.commit(queued.commit) {
-                return file.sync();
-            }
-            if queued.needs_writeback {
-                file.start_writeback();
-            }
-            Ok(())
-        }))
+        let (commit, file) = (commit?, Arc::clone(file));
+        Some(Box::new(move || if writer.commit(commit) { Ok(()) } else { file.sync() }))
     }
 }
 
@@ -245,7 +245,7 @@ impl AppendJournal for Journal {
         position: u64,
         chunks: Vec<Bytes>,
     ) -> Option<PendingCommit> {
-        let header = format::encode_append(&path, position, chunks.iter().map(Bytes::len).sum());
+        let header = format::encode_append(&path, position, unwritten::total_bytes(&chunks));
         self.queue_write(path, file, header, chunks)
     }
 
@@ -264,11 +264,21 @@ impl AppendJournal for Journal {
         )
     }
 
+    fn flush_dir(&self, dir: &str) -> Result<(), DiskError> {
+        self.buffers.flush(&format!("{dir}/"))
+    }
+
     fn revoke(&self, dir: &str) -> Result<(), DiskError> {
         match self.writer().filter(|_| !is_injected(Mutant::JournalNotRevoked)) {
             Some(writer) if !writer.revoke(dir)? => self.remove(),
             _ => Ok(()),
         }
+    }
+}
+
+impl Drop for Journal {
+    fn drop(&mut self) {
+        self.buffers.clear();
     }
 }
 

@@ -11,9 +11,7 @@ use super::files;
 use super::format::{self, Record};
 use crate::disk::{Disk, DiskError, DiskFile, LinkState};
 use crate::error::LogError;
-use crate::limits::{
-    JOURNAL_APPEND_BYTES_MAX, JOURNAL_CHECK_ATTEMPTS_MAX, REPLAY_SYNC_FILES_MAX, SEGMENT_BYTES_MAX,
-};
+use crate::limits::{JOURNAL_APPEND_BYTES_MAX, REPLAY_SYNC_FILES_MAX, SEGMENT_BYTES_MAX};
 use crate::state::{STATE_FILE, StateFile};
 use crate::{Term, segment, unclean_stop};
 
@@ -162,33 +160,6 @@ fn using_reserve(disk: &dyn Disk, mut write: impl FnMut() -> Result<(), DiskErro
             result => return result,
         }
     }
-}
-
-/// Whether segments lack bytes that the journal has, as after a machine crash. It changes nothing.
-///
-/// # Errors
-/// The disk fails, or [`LogError::CorruptJournal`].
-pub fn is_replay_needed(disk: &dyn Disk) -> Result<bool, LogError> {
-    let finds_difference = || {
-        let mut found = false;
-        for_each_segment(disk, ReplayMode::Strict, |dir, name, appends| {
-            let segment = match disk.open(dir, name) {
-                // The retention of a running node has just removed it.
-                Err(DiskError::NotFound { .. }) => return Ok(()),
-                opened => opened?,
-            };
-            for (position, data) in appends {
-                found |= compare(&*segment, position, &data)? != Difference::None;
-            }
-            Ok(())
-        })?;
-        Ok(found)
-    };
-    // A running node can truncate a segment, or overwrite or remove the journal, during an attempt.
-    if (1..JOURNAL_CHECK_ATTEMPTS_MAX).any(|_| matches!(finds_difference(), Ok(false))) {
-        return Ok(false);
-    }
-    finds_difference()
 }
 
 /// Calls `visit` for each segment that has records. A missing segment is skipped: either it was removed on purpose,

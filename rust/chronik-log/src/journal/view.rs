@@ -1,24 +1,32 @@
 //! A read-only view of a disk as a replay of its journal would leave it. The journal's records stay in memory, so the
 //! size of the journal bounds that of the view.
+//!
+//! The node may be running. Its state files then soon mark entries as synced that the view lacks, so the view also keeps
+//! those files as they were before it read the journal.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
 
+use super::files;
 use super::replay::{Difference, ReplayMode, compare, for_each_segment};
 use crate::disk::{DerivedFile, Disk, DiskError, DiskFile, reject_change};
 use crate::error::LogError;
+use crate::limits::{JOURNAL_CHECK_ATTEMPTS_MAX, LOOKUP_WINDOW_BYTES};
+use crate::state::STATE_FILE;
 
 /// The appends that a segment lacks, by position. They do not overlap, because a log revokes its records before it
 /// replaces their bytes.
 type Patches = BTreeMap<u64, Bytes>;
 
-/// The disk of a stopped node, with the records that only its journal has.
+/// The disk of a node, with the records that only its journal has.
 #[derive(Debug)]
 pub struct ReplayedDisk {
     disk: Arc<dyn Disk>,
     patches: BTreeMap<String, Arc<Patches>>,
+    /// Whether the journal has records that the segments lack, as after a crash.
+    pub is_replay_needed: bool,
     /// The fault of a corrupt journal. The view then has only the records before it.
     pub corruption: Option<String>,
 }
@@ -29,20 +37,38 @@ impl ReplayedDisk {
     /// # Errors
     /// The disk fails.
     pub fn open(disk: Arc<dyn Disk>) -> Result<ReplayedDisk, LogError> {
-        let (patches, corruption) = match read_patches(&*disk, ReplayMode::Strict) {
-            Err(LogError::CorruptJournal { problem }) => {
-                (read_patches(&*disk, ReplayMode::Salvage)?, Some(problem))
-            }
-            patches => (patches?, None),
-        };
-        Ok(ReplayedDisk { disk, patches, corruption })
+        let states = if files::exists(&*disk)? { read_states(&*disk)? } else { Vec::new() };
+        // A running node can overwrite or remove the journal during an attempt.
+        let read = || read_patches(&*disk, ReplayMode::Strict);
+        let (mut patches, corruption) =
+            match (1..JOURNAL_CHECK_ATTEMPTS_MAX).fold(read(), |last, _| last.or_else(|_| read())) {
+                Err(LogError::CorruptJournal { problem }) => {
+                    (read_patches(&*disk, ReplayMode::Salvage)?, Some(problem))
+                }
+                patches => (patches?, None),
+            };
+        let is_replay_needed = !patches.is_empty();
+        patches.extend(states);
+        Ok(ReplayedDisk { disk, patches, is_replay_needed, corruption })
     }
+}
+
+/// Copies the state files. One that is missing or unreadable is left out, and the reader of its log reports it.
+fn read_states(disk: &dyn Disk) -> Result<Vec<(String, Arc<Patches>)>, DiskError> {
+    let read = |dir: String| {
+        let bytes =
+            disk.open(&dir, STATE_FILE).and_then(|file| file.read_at(0, 1, LOOKUP_WINDOW_BYTES)).ok()?;
+        Some((format!("{dir}/{STATE_FILE}"), Arc::new(Patches::from([(0, bytes)]))))
+    };
+    Ok(disk.list_dirs()?.into_iter().filter_map(read).collect())
 }
 
 fn read_patches(disk: &dyn Disk, mode: ReplayMode) -> Result<BTreeMap<String, Arc<Patches>>, LogError> {
     let mut all = BTreeMap::new();
     for_each_segment(disk, mode, |dir, name, appends| {
         let segment = match disk.open(dir, name) {
+            // The retention of a running node has just removed it.
+            Err(DiskError::NotFound { .. }) => return Ok(()),
             // Opening its log reports it.
             Err(error) if error.is_unreadable() => return Ok(()),
             opened => opened?,

@@ -80,7 +80,7 @@ impl Writer {
     /// Syncs the segments and frees the committed sectors. A failure closes the journal. Calls must not overlap.
     pub(super) fn checkpoint(&self) -> Result<(), DiskError> {
         let previous = self.ledger().checkpoint();
-        // Every record before this sector is already in its segment, so the syncs below cover it.
+        // Every record before this sector was appended to its segment, so the syncs below cover it.
         let next = Checkpoint { first_sector: self.durable_end.load(Ordering::Acquire), ..previous };
         if next.first_sector == previous.first_sector {
             return Ok(());

@@ -1,8 +1,8 @@
 //! The append path: validates the entries, builds their headers, writes them with one vectored write per
 //! segment, and then updates the in-memory state.
 //!
-//! Entries are added to the in-memory state only after their bytes are in the file, so a failed write never
-//! exposes them.
+//! Entries are added to the in-memory state only after the file has accepted their bytes, so a failed write
+//! never exposes them.
 
 use super::PartitionLog;
 use crate::entry::{Entry, EntryHeader};

@@ -113,6 +113,11 @@ impl LogDir {
         self.poison_unless_disk_full(synced)
     }
 
+    /// Writes the appends that are only in memory. After an error they stay there, and the next append reports it.
+    pub(super) fn flush(&self) -> Result<(), DiskError> {
+        self.disk.journal().map_or(Ok(()), |journal| journal.flush_dir(&self.name))
+    }
+
     /// Makes the log independent of the disk's journal, so that its entries can be replaced.
     pub(super) fn revoke_journal_records(&mut self) -> Result<(), LogError> {
         let revoked = self.disk.journal().map_or(Ok(()), |journal| journal.revoke(&self.name));

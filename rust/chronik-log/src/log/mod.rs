@@ -235,8 +235,15 @@ impl PartitionLog {
         self.tail.bytes()
     }
 
-    /// Empties the cache of recent entries, which are then read from the segments.
+    /// Returns the memory of recent entries. Those that are not written yet count even if the cache has dropped them.
+    pub fn tail_memory_bytes(&self) -> usize {
+        let active = self.segments.active().and_then(|segment| segment.file.as_ref());
+        self.tail.bytes().max(active.map_or(0, |file| file.unwritten_bytes()))
+    }
+
+    /// Frees the memory of recent entries, which are then read from the segments.
     pub fn clear_tail_cache(&mut self) {
+        let _ = self.dir.flush();
         self.segments.forget_journal_bytes();
         self.tail.clear();
     }

@@ -35,8 +35,9 @@ impl PartitionLog {
     }
 
     /// Returns a job that verifies the current contents of `file`, or `None` if the file no longer belongs to
-    /// the log.
+    /// the log or cannot be completed on the disk now.
     pub fn begin_scrub(&self, file: ScrubFile) -> Option<ScrubJob> {
+        self.dir.flush().ok()?;
         Some(ScrubJob {
             work: self.scrub_work(file)?,
             disk: uncached_view_of(self.dir.disk()),

@@ -1,10 +1,10 @@
-//! The thread that creates, checkpoints and removes the journal of a data directory.
+//! The thread that creates, checkpoints and removes the journal of a data directory, and writes the segments behind it.
 
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::thread::{self, JoinHandle};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use chronik_log::journal::{Journal, JournalConfig, JournaledDisk};
 use chronik_log::{Disk, LogError};
@@ -46,9 +46,8 @@ impl Signals {
 }
 
 impl JournalThread {
-    /// Adds a journal to the disk of `directory`. The thread also checkpoints the journal after each `interval` without
-    /// other work, and removes it if it was not used since the previous such time. It holds the directory's `lock`
-    /// until it has stopped.
+    /// Adds a journal to the disk of `directory`. The thread also checkpoints the journal after each `interval`, and
+    /// removes it if it was not used for a whole interval. It holds the directory's `lock` until it has stopped.
     pub(crate) fn start(
         disk: Arc<dyn Disk>,
         directory: &Path,
@@ -96,18 +95,29 @@ struct Worker {
 impl Worker {
     fn run(&self, interval: Duration) {
         let mut last_activity = None;
+        let (mut checkpoint_at, mut flush_at) = (Instant::now() + interval, Instant::now());
         loop {
-            let is_woken = self.signals.wait_until(interval, |flags| flags.has_work || flags.must_stop);
-            if std::mem::take(&mut *self.signals.flags.lock()).must_stop {
+            let due = if self.journal.exists() { flush_at.min(checkpoint_at) } else { checkpoint_at };
+            let limit = due.saturating_duration_since(Instant::now());
+            self.signals.wait_until(limit, |flags| flags.has_work || flags.must_stop);
+            let (flags, now) = (std::mem::take(&mut *self.signals.flags.lock()), Instant::now());
+            if flags.must_stop {
                 break;
             }
-            let activity = (!is_woken).then(|| self.journal.activity());
-            let is_idle = std::mem::replace(&mut last_activity, activity) == activity;
-            let result = match (is_woken, is_idle) {
-                (true, _) => self.journal.maintain(),
-                (false, true) => self.journal.remove().map_err(LogError::from),
-                (false, false) => self.journal.checkpoint().map_err(LogError::from),
-            };
+            let mut result = Ok(());
+            if flags.has_work {
+                (result, last_activity) = (self.journal.maintain(), None);
+            }
+            if now >= checkpoint_at {
+                checkpoint_at = now + interval;
+                let activity = self.journal.activity();
+                let is_idle = last_activity.replace(activity) == Some(activity);
+                let done = if is_idle { self.journal.remove() } else { self.journal.checkpoint() };
+                result = result.and(done.map_err(LogError::from));
+            } else if now >= flush_at {
+                flush_at = now + limits::WRITE_BEHIND_INTERVAL;
+                result = result.and(self.journal.flush().map_err(LogError::from));
+            }
             if let Err(error) = result {
                 tracing::warn!(path = %self.directory.display(), %error,
                     "the journal failed, so each log is synced separately, which is slower; check the disk");
@@ -128,8 +138,6 @@ impl Worker {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Instant;
-
     use chronik_log::{MemDisk, NodeIdentity};
     use chronik_wire::types::{DirectoryId, NodeId};
 

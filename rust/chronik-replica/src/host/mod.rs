@@ -288,7 +288,7 @@ impl Host {
         for key in self.replicas.shared.queues.begin_turn() {
             self.replicas.with_replica(key, |replica, shared| {
                 replica.turn(shared);
-                self.tails.set_tail_size(key, replica.log().tail_cache_bytes());
+                self.tails.set_tail_size(key, replica.log().tail_memory_bytes());
                 let cold_bytes = replica.raft_member().take_cold_read();
                 cold_reads
                     .extend(cold_bytes.map(|bytes| ColdRead::new(key, bytes, &shared.env.disk_monitor)));

@@ -48,7 +48,7 @@ impl TailBudget {
         self.by_key.retain(|key, tail| {
             let remaining = replicas.with_replica(*key, |replica, shared| {
                 replica.raft_member().release_unused_tail(&shared.env);
-                replica.log().tail_cache_bytes()
+                replica.log().tail_memory_bytes()
             });
             tail.bytes = remaining.unwrap_or(0);
             tail.bytes > 0

@@ -21,9 +21,9 @@ pub(super) enum DumpInput {
 }
 
 impl DumpInput {
-    pub(super) fn disk(&self) -> &dyn Disk {
+    pub(super) fn disk_mut(&mut self) -> &mut Arc<dyn Disk> {
         let (Self::DataDirectory(disk) | Self::Partition { disk, .. } | Self::Segment { disk, .. }) = self;
-        &**disk
+        disk
     }
 }
 

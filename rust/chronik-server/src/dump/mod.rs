@@ -23,9 +23,9 @@ use std::sync::Arc;
 
 use chronik_broker::stored::{partition_of_directory, read_metadata};
 use chronik_log::inspect::LogFiles;
-use chronik_log::{Disk, LogError, Offset, journal};
+use chronik_log::journal::ReplayedDisk;
+use chronik_log::{Disk, LogError, Offset};
 use chronik_metadata::MetaImage;
-use chronik_recovery::RecoveryError;
 use chronik_wire::types::{PartitionKey, TopicId};
 use clap::Args;
 
@@ -132,15 +132,13 @@ struct ReplicaDirectory {
 
 impl Dumper<'_> {
     fn print_path(&mut self, path: &Path) -> Result<(), DumpError> {
-        let input = input::classify_path(path)?;
-        match journal::is_replay_needed(input.disk()) {
-            Ok(true) => {
-                self.error_count += 1;
-                self.report(&format!("WARNING: {}\n", RecoveryError::UnreplayedJournal))?;
+        let mut input = input::classify_path(path)?;
+        // The dump itself reports the files that cannot be read.
+        if let Ok(mut replayed) = ReplayedDisk::open(Arc::clone(input.disk_mut())) {
+            if let Some(problem) = replayed.corruption.take() {
+                self.report_corruption(&LogError::CorruptJournal { problem })?;
             }
-            Err(error @ LogError::CorruptJournal { .. }) => self.report_corruption(&error)?,
-            // The dump itself reports the files that cannot be read.
-            Ok(false) | Err(_) => {}
+            *input.disk_mut() = Arc::new(replayed);
         }
         match input {
             DumpInput::DataDirectory(disk) if self.options.is_detailed() => {

@@ -12,8 +12,10 @@ use crate::plan::ClusterPlan;
 use crate::random::Random;
 
 const CREATE_AFTER_SYNCS: u64 = 5;
-/// The probabilities per mille that a step does the pending work, or removes the journal as an idle node would.
+/// The probabilities per mille that a step does the pending work, writes all segments, or removes the journal as an idle
+/// node would.
 const MAINTENANCE_CHANCE: u64 = 200;
+const FLUSH_CHANCE: u64 = 10;
 const REMOVAL_CHANCE: u64 = 1;
 
 pub(crate) struct SimulatedJournal {
@@ -44,6 +46,7 @@ impl SimulatedJournal {
     pub(crate) fn step(&self, env: &Environment) {
         let mut random = self.random.borrow_mut();
         let has_failed = (random.chance(MAINTENANCE_CHANCE) && self.journal.maintain().is_err())
+            || (random.chance(FLUSH_CHANCE) && self.journal.flush().is_err())
             || (random.chance(REMOVAL_CHANCE) && self.journal.remove().is_err());
         if has_failed {
             env.coverage.record_rare_path("journals_failed");

@@ -237,6 +237,12 @@ impl MemDisk {
         self.shared.device.writebacks.load(Ordering::Relaxed)
     }
 
+    /// Changes the quota, if the disk has one.
+    fn change_quota(&self, change: impl Fn(u64) -> u64) {
+        let changed = |quota| if quota == u64::MAX { quota } else { change(quota) };
+        self.shared.device.quota_bytes.update(Ordering::Relaxed, Ordering::Relaxed, changed);
+    }
+
     fn faults(&self) -> &FaultInjector {
         &self.shared.device.faults
     }
@@ -328,6 +334,24 @@ impl Disk for MemDisk {
     fn available_bytes(&self) -> Result<Option<u64>, DiskError> {
         let quota = self.shared.device.quota_bytes.load(Ordering::Relaxed);
         Ok((quota != u64::MAX).then(|| quota.saturating_sub(self.used_bytes())))
+    }
+
+    fn grow_reserve(&self, bytes: u64) -> Result<(), DiskError> {
+        let growth =
+            bytes.saturating_sub(self.shared.device.reserved_bytes.fetch_max(bytes, Ordering::Relaxed));
+        self.change_quota(|quota| quota.saturating_sub(growth));
+        Ok(())
+    }
+
+    fn reserved_bytes(&self) -> u64 {
+        self.shared.device.reserved_bytes.load(Ordering::Relaxed)
+    }
+
+    fn release_reserved(&self, bytes: u64) -> bool {
+        let bytes = bytes.min(self.reserved_bytes());
+        self.shared.device.reserved_bytes.fetch_sub(bytes, Ordering::Relaxed);
+        self.change_quota(|quota| quota + bytes);
+        bytes > 0
     }
 
     fn volume_bytes(&self) -> Result<Option<u64>, DiskError> {

@@ -21,7 +21,9 @@ pub(super) struct MemDiskState {
 pub(super) struct Device {
     pub(super) incarnation: AtomicU64,
     pub(super) used_bytes: AtomicU64,
+    /// The limit of `used_bytes`, which excludes the reserve.
     pub(super) quota_bytes: AtomicU64,
+    pub(super) reserved_bytes: AtomicU64,
     pub(super) descriptors: DescriptorCounter,
     pub(super) faults: FaultInjector,
     pub(super) syncs: AtomicU64,
@@ -34,6 +36,7 @@ impl Default for Device {
             incarnation: AtomicU64::new(0),
             used_bytes: AtomicU64::new(0),
             quota_bytes: AtomicU64::new(u64::MAX),
+            reserved_bytes: AtomicU64::new(0),
             descriptors: DescriptorCounter::default(),
             faults: FaultInjector::default(),
             syncs: AtomicU64::new(0),

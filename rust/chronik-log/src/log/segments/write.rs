@@ -1,6 +1,6 @@
 //! Appends entries to the segments, with one vectored write per segment.
 //!
-//! Entries are added to the in-memory state only after their bytes are in the file.
+//! Entries are added to the in-memory state only after the file has accepted their bytes.
 
 use bytes::{Bytes, BytesMut};
 use chronik_mutants::{Mutant, is_injected};
@@ -98,7 +98,8 @@ impl Segments {
             }
         }
 
-        let appended = file.append(&chunks);
+        let is_journaled = created.is_none() && config.fsync && dir.disk().journal().is_some();
+        let appended = if is_journaled { file.append_buffered(&chunks) } else { file.append(&chunks) };
         if appended.is_err() && created.is_some() {
             // Remove the new file so that the append can be retried. If that fails too, recovery removes the
             // empty file.
@@ -106,7 +107,7 @@ impl Segments {
         }
         let position = dir.poison_unless_transient(appended)?;
 
-        if created.is_none() && config.fsync && dir.disk().journal().is_some() {
+        if is_journaled {
             self.collect_for_journal(position, chunks);
         } else {
             self.unsynced = None;

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use chronik_broker::stored::{directory_of_partition, partition_of_directory};
 use chronik_log::inspect::LogFiles;
+use chronik_log::journal::ReplayedDisk;
 use chronik_log::{Disk, MemDisk, Offset, ReplicaId};
 use chronik_metadata::MetaImage;
 use chronik_metadata::limits::UNCLEAN_ELECTION_TERM_GAP;
@@ -86,7 +87,8 @@ impl AppliedLog {
             // The node's own disk may have faults that fail a read.
             let faultless = MemDisk::new();
             faultless.restore_image(&disk.capture_image());
-            let disk: Arc<dyn Disk> = Arc::new(faultless);
+            let Ok(replayed) = ReplayedDisk::open(Arc::new(faultless)) else { return false };
+            let disk: Arc<dyn Disk> = Arc::new(replayed);
             let mut dirs = disk.list_dirs().unwrap_or_default();
             dirs.retain(|dir| partition_of_directory(dir).is_some_and(|(key, _)| key == self.key));
             dirs.iter().filter_map(|dir| LogFiles::open(&disk, dir).ok()).any(|log| {
