@@ -3,6 +3,9 @@
 //! Any replica serves the request after passing the read gate. It returns the largest epoch that is not above
 //! the requested one, and that epoch's end offset. Only applied entries are considered.
 //!
+//! A request that names the current leader epoch is meant for that leader, and fails as soon as this node is cut off. The
+//! consumer does not fetch the partition until it has a response, even if it learns of a new leader meanwhile.
+//!
 //! Version 2 adds the client's current leader epoch, version 3 adds the replica id, and version 4 is
 //! flexible.
 //!
@@ -10,7 +13,7 @@
 //!
 //! Tests: tests/offset_queries.rs, tests/multi_partition.rs.
 
-use chronik_replica::{GateError, GatePass, Host, Index};
+use chronik_replica::{GateDeadline, GateError, GatePass, Host, Index};
 use chronik_wire::api::ApiKey;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::error_response::TopicNameOrId;
@@ -36,11 +39,21 @@ pub(crate) async fn handle(
     if count > limits::REQUEST_PARTITIONS_MAX {
         return Err(CloseReason::TooManyItems("too many partitions in OffsetForLeaderEpoch request"));
     }
-    context.serve_or_forward(request, serve).await
+    let mut partitions = request.topics.iter().flat_map(|topic| &topic.partitions);
+    let names_epoch = partitions.any(|requested| requested.current_leader_epoch != LeaderEpoch::NONE.0);
+    let deadline = match names_epoch && context.can_move() {
+        true => context.fetch_gate_deadline(0),
+        false => GateDeadline::at(context.gate_deadline_ms()),
+    };
+    context.serve_or_forward(request, |context, request| serve(context, request, deadline)).await
 }
 
-async fn serve(context: Context, request: OffsetForLeaderEpochRequest) -> OffsetForLeaderEpochResponse {
-    let deadline_ms = context.gate_deadline_ms();
+async fn serve(
+    context: Context,
+    request: OffsetForLeaderEpochRequest,
+    deadline: GateDeadline,
+) -> OffsetForLeaderEpochResponse {
+    let ticket = context.broker.node.statuses.ticket();
     let name = |topic: &OffsetForLeaderTopic| TopicNameOrId::Name(topic.topic.clone());
     let requested: Vec<_> = request
         .topics
@@ -48,10 +61,17 @@ async fn serve(context: Context, request: OffsetForLeaderEpochRequest) -> Offset
         .flat_map(|topic| topic.partitions.iter().map(move |requested| (name(topic), requested.partition)))
         .collect();
     // Enter all read gates before awaiting any, so that they proceed concurrently.
-    let gates = context.broker.lookup.resolve_partitions(deadline_ms, &requested, |_, _, target| {
-        let key = target.key;
-        (key, context.broker.hosts.run_on_host(key, move |host| host.enter_gate(key, deadline_ms)))
-    });
+    let gates =
+        context.broker.lookup.resolve_partitions(deadline.if_silent_ms, &requested, |_, _, target| {
+            let key = target.key;
+            (
+                key,
+                context
+                    .broker
+                    .hosts
+                    .run_on_host(key, move |host| host.enter_gate_with_ticket(key, ticket, deadline)),
+            )
+        });
     let mut gates = gates.await.into_iter();
     let mut topics = Vec::with_capacity(request.topics.len());
     for topic in request.topics {
