@@ -287,6 +287,22 @@ fn a_restarted_node_without_a_quorum_reports_no_topic_as_empty() {
     assert!(matches!(cluster.run(pending), Err(CloseReason::CannotRespond(_))));
 }
 
+/// franz-go waits five seconds after each response before it tries the next node.
+#[test]
+fn isolated_node_waits_for_an_election_only_until_one_would_have_ended() {
+    let mut cluster = TestCluster::start(3, &Options::default());
+    cluster.create_topic("t", 1, &[]);
+    cluster.advance_ms(1_000);
+    cluster.isolate(NodeId(2));
+    cluster.advance_ms(100);
+    let waits = [(); 2].map(|()| {
+        let started_ms = cluster.now_ms();
+        assert_eq!(broker_ids(&cluster.call(NodeId(2), VERSION, &topics_request(&["t"], false))), [1, 3]);
+        cluster.now_ms() - started_ms > 2 * chronik_broker::limits::GATE_WAIT_MS_MIN
+    });
+    assert_eq!(waits, [true, false]);
+}
+
 #[test]
 fn isolated_node_lists_the_other_brokers_and_known_partitions_without_leaders() {
     let mut cluster = TestCluster::start(3, &Options::default());

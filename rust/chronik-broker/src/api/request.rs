@@ -102,9 +102,19 @@ impl Context {
         self.arrived_ms + limits::ADMIN_TIMEOUT_MS
     }
 
-    /// Returns the deadline at the metadata read gate for requests that describe the cluster.
+    /// Returns the deadline at the metadata read gate for requests that describe the cluster. The time for an election
+    /// runs from this node's last contact with a peer, so a node that is cut off does not hold every further request for it.
     pub(crate) fn metadata_gate_deadline(&self) -> GateDeadline {
-        self.broker.node.config.metadata_gate_deadline(self.arrived_ms)
+        let node = &self.broker.node;
+        let mut deadline = node.config.metadata_gate_deadline(self.arrived_ms);
+        if self.can_move()
+            && let Some(contact_ms) = node.view.with(|view| view.last_contact_ms())
+        {
+            let after_contact_ms = node.config.metadata_gate_deadline(contact_ms).if_silent_ms;
+            let earliest_ms = self.fetch_gate_deadline(0).if_silent_ms;
+            deadline.if_silent_ms = deadline.if_silent_ms.min(after_contact_ms.max(earliest_ms));
+        }
+        deadline
     }
 
     /// Returns the deadline at the read gate of a fetch that waits `wait_ms` for records. A replica that is cut off

@@ -312,6 +312,11 @@ impl ClusterView {
         }
     }
 
+    /// Returns when this node last received anything from any peer, if it ever has.
+    pub(crate) fn last_contact_ms(&self) -> Option<u64> {
+        self.peers.values().map(|peer| peer.last_contact_ms).max().filter(|at_ms| *at_ms > 0)
+    }
+
     pub(crate) fn on_stopping(&mut self, peer: NodeId, incarnation: u64) {
         self.peers.entry(peer).and_modify(|state| state.stopping = Some(incarnation));
     }
