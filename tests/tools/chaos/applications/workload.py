@@ -210,11 +210,14 @@ class Producer(Driver):
         self._workload.spawn(self._run_transactions if self._is_transactional else self._run)
 
     def obstacle(self) -> str | None:
-        stuck = [partition for partition in self._stable if self._last_stored[partition] <= self._probed_at]
-        return f"has stored no new record in {stuck}" if stuck else None
+        return f"has stored no new record in {stuck}" if (stuck := self._unproven()) else None
 
     def is_settled(self) -> bool:
         return self._is_dead or (not self._pending and self._has_ended.is_set())
+
+    def _unproven(self) -> list[Partition]:
+        """Returns the partitions in which the producer has stored no record since the probe."""
+        return [partition for partition in self._stable if self._last_stored[partition] <= self._probed_at]
 
     def _add_producer(self) -> None:
         self._id = f"{self.client.name}-{next(self._incarnations)}"
@@ -282,10 +285,12 @@ class Producer(Driver):
             self._has_ended.clear()
             self._journal.note("begin", self._id)
             self._command("begin", self._id)
-            for partition in self._random.choices(self._stable, k=self._random.randint(1, 5)):
+            # Random partitions and outcomes could miss a partition for as long as a probe lasts.
+            unproven = self._unproven()
+            for partition in unproven or self._random.choices(self._stable, k=self._random.randint(1, 5)):
                 self._send(partition)
                 self._workload.is_stopping.wait(self.client.pause_seconds)
-            commit = self._random.random() < 0.7
+            commit = bool(unproven) or self._random.random() < 0.7
             self._journal.note("end", self._id, commit=commit)
             self._command("end", self._id, commit=str(commit).lower())
             while not (
