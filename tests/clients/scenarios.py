@@ -13,6 +13,7 @@ import pytest
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, ResourceType
 
 import chronik
+from chronik.testing import Connection, encode_batch, fetch_at
 from tests.support.replicas import CounterDeltas
 from tests.support.tiers import slow
 
@@ -112,6 +113,26 @@ class ProduceConsume(Client):
         assert [event["offset"] for event in self.produce(chronik_cluster, topic, values)] == list(range(10))
         records = self.run(chronik_cluster, "read", topic=topic, count=10)
         assert [(record["offset"], record["value"]) for record in records] == list(enumerate(values))
+
+    def test_a_truncated_batch_at_the_end_of_a_streamed_response_is_discarded(self, chronik_cluster_factory):
+        """A new replica adds Raft entries among the batches, so a response that spans them announces too many bytes."""
+        cluster = chronik_cluster_factory(2, timeline=False)
+        cluster.create_topic("backlog", replication_factor=1)
+        values = [f"{number}-" * 4_000 for number in range(100)]
+        move = [{"name": "backlog", "partitions": [{"partition_index": 0, "replicas": [1, 2]}]}]
+        for number, value in enumerate(values):
+            cluster.produce("backlog", value)
+            if number == 10:
+                with Connection(cluster.nodes[0].bootstrap_servers) as connection:
+                    connection.ask("AlterPartitionReassignments", 0, timeout_ms=30_000, topics=move)
+                cluster.wait_for(lambda: len(cluster.followers("backlog")) == 1)
+        # Cached batches are not streamed.
+        for node in cluster.nodes:
+            node.restart()
+        cluster.end_offsets("backlog")
+        result = fetch_at(cluster.leader("backlog"), "backlog")
+        assert len(result.data) > sum(len(encode_batch([value])) for value in result.values)
+        assert self.read(cluster, "backlog", 100) == values
 
     @pytest.mark.parametrize("nodes", [3, 5])
     def test_a_lagging_follower_has_a_write_with_default_settings(self, chronik_cluster_factory, tmp_path, nodes):

@@ -14,6 +14,7 @@ use chronik_wire::types::{DirectoryId, NodeId, Offset, PartitionKey, TopicId};
 
 use crate::api::backup::BackupSession;
 use crate::api::dispatch;
+use crate::api::fetch::request::streaming;
 use crate::api::health::{HealthProblem, readiness, readmission, safe_to_stop};
 use crate::api::inspection::{self, Inventory};
 use crate::api::parts::BrokerParts;
@@ -163,6 +164,15 @@ impl Broker {
     /// `acks=0`. Neither frame includes the length prefix.
     pub fn handle(&self, connection: &Connection, frame: Bytes) -> impl Future<Output = DispatchResult> {
         dispatch::handle(Rc::clone(&self.parts), connection, frame)
+    }
+
+    /// Returns the next chunks of a response that has [remaining bytes](Connection::remaining_response_bytes). The
+    /// connection must start no request until there are none.
+    pub async fn continue_response(&self, connection: &Connection) -> Vec<Bytes> {
+        match &connection.response_stream {
+            Some(stream) => streaming::continue_response(&self.parts, stream).await,
+            None => Vec::new(),
+        }
     }
 
     /// Must be called before the first request of a connection that has a socket.

@@ -49,6 +49,8 @@ pub const RESPONSE_ITEMS_GUARANTEED_BYTES: usize = 1 << 20;
 pub const LOG_READ_BUFFER_BYTES: usize = 1 << 20;
 /// Record bytes after which a fetch lets its shard do other work.
 pub const FETCH_BYTES_PER_TURN: usize = 256 << 10;
+/// Record bytes that a streamed fetch reads, verifies and sends at a time. They fit in the CPU cache.
+pub const FETCH_CHUNK_BYTES: usize = 128 << 10;
 /// Time for which a fetch may wait for the memory of its first batch, even if its `max_wait_ms` is shorter.
 pub const FETCH_MEMORY_WAIT_MS: u64 = 5_000;
 /// The same for a forwarded fetch, whose response must arrive before the other node's deadline.

@@ -128,8 +128,8 @@ pub use identity::{
     InitialMembers, NodeIdentity, StoredLevels, read_identity, read_levels, read_owner, verify_identity,
 };
 pub use log::{
-    EntryAddress, FoundBatch, PartitionLog, PinnedLog, ReadResult, RecoveryReport, SALVAGED_GENERATION_MIN,
-    Salvage,
+    EntryAddress, FoundBatch, PartitionLog, PinnedLog, ReadPlan, ReadResult, RecoveryReport,
+    SALVAGED_GENERATION_MIN, Salvage,
 };
 pub use merge::MergedLog;
 pub use position::{Index, Term};

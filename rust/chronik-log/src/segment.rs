@@ -212,6 +212,13 @@ impl Segment {
         self.find_last_point_position(|point| u64::from(point.position) <= position)
     }
 
+    /// Returns the position of the last indexed entry whose position and index satisfy `precedes`.
+    pub(crate) fn last_indexed_position(&self, precedes: impl Fn(u64, Index) -> bool) -> u64 {
+        self.find_last_point_position(|point| {
+            precedes(u64::from(point.position), Index(self.first_index.0 + u64::from(point.index_delta)))
+        })
+    }
+
     /// Returns a byte position before which no batch has a timestamp of `timestamp` or later.
     pub(crate) fn position_before_timestamp(&self, timestamp: i64) -> u64 {
         self.find_last_point_position(|point| point.max_timestamp_before < timestamp)

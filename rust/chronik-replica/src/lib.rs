@@ -54,7 +54,7 @@ mod waiter;
 
 pub use checksum::Checkpoint;
 pub use chronik_log::compaction::{CompactionRules, PrefixPosition};
-pub use chronik_log::{FoundBatch, Index, Term};
+pub use chronik_log::{FoundBatch, Index, ReadPlan, Term};
 pub use cluster::{AnnouncedLeader, Announcements, LiveNodes};
 pub use config::{
     Faults, GateMode, HostConfig, ReplicaSpec, StateMachine, StateMachineError, SyncMode, TopicSettings,

@@ -189,7 +189,8 @@ const named = Object.fromEntries(
 )
 const jobs = { produce, read, member, transact, copy, admin, login }
 jobs[job](named).then(
-  () => process.exit(0),
+  // A write to a pipe is asynchronous, so an immediate exit would lose the last events.
+  () => process.stdout.write('', () => process.exit(0)),
   error => {
     console.error(error)
     process.exit(1)

@@ -227,6 +227,7 @@ pub(crate) async fn handle(broker: Rc<BrokerParts>, connection: &Connection, fra
         Some(response) if connection.coordinator_search().has_expired() => {
             Err(CloseReason::CutOff { response })
         }
+        Some(response) if let Some(stream) = &connection.response_stream => Ok(Some(stream.begin(response))),
         response => Ok(response),
     }
 }

@@ -10,7 +10,7 @@ mod coordinator_routing;
 pub(crate) mod dispatch;
 mod execution;
 pub(crate) mod features;
-mod fetch;
+pub(crate) mod fetch;
 mod handlers;
 pub mod health;
 pub(crate) mod holding;

@@ -15,6 +15,7 @@ use crate::state::authentication::state::AuthenticationState;
 use crate::state::batch_streams::BatchStreams;
 use crate::state::fences::requester::Requester;
 use crate::state::internal_rpc::message::ForwardedClient;
+use crate::state::response_stream::ResponseStream;
 use crate::state::runtime::Runtime;
 use crate::state::share_groups::connection_sessions::ConnectionShareSessions;
 
@@ -50,6 +51,8 @@ pub struct Connection {
     pub(crate) auth: Arc<AuthenticationState>,
     /// The share sessions opened on this connection.
     pub(crate) share_sessions: Arc<ConnectionShareSessions>,
+    /// `None` if every response must be complete.
+    pub(crate) response_stream: Option<Arc<ResponseStream>>,
 }
 
 /// The delays of a connection's requests.
@@ -107,6 +110,7 @@ impl Connection {
             is_disconnected: watch::Sender::new(false),
             auth: Arc::default(),
             share_sessions: Arc::default(),
+            response_stream: None,
         }
     }
 
@@ -118,6 +122,16 @@ impl Connection {
     /// Marks the client as authenticated as `principal` by its TLS certificate.
     pub fn with_certificate_principal(self, principal: &str) -> Connection {
         Connection { auth: Arc::new(AuthenticationState::authenticated(principal)), ..self }
+    }
+
+    /// Lets large Fetch responses arrive in chunks of about this size; see [`Broker::continue_response`](crate::Broker::continue_response).
+    pub fn with_streamed_fetches(self, chunk_bytes: usize) -> Connection {
+        Connection { response_stream: Some(Arc::new(ResponseStream::new(chunk_bytes))), ..self }
+    }
+
+    /// Returns the bytes of the last response that the broker has not returned yet.
+    pub fn remaining_response_bytes(&self) -> usize {
+        self.response_stream.as_deref().map_or(0, ResponseStream::remaining_bytes)
     }
 
     pub(crate) fn coordinator_search(&self) -> &CoordinatorSearch {

@@ -27,6 +27,7 @@ pub(crate) mod producer_id_base;
 pub(crate) mod profile;
 pub(crate) mod quotas;
 pub(crate) mod release;
+pub(crate) mod response_stream;
 pub(crate) mod runtime;
 pub(crate) mod schemas;
 pub(crate) mod scrub_status;

@@ -22,6 +22,7 @@ mod leftovers;
 mod pin;
 mod raft_read;
 mod read;
+mod read_plan;
 mod recovery;
 mod recovery_report;
 mod repair;
@@ -53,6 +54,7 @@ use crate::{Index, WriteTimes};
 
 pub use kafka_read::{FoundBatch, ReadResult};
 pub use pin::PinnedLog;
+pub use read_plan::ReadPlan;
 pub use recovery_report::RecoveryReport;
 pub use repair::EntryAddress;
 pub use salvage::{SALVAGED_GENERATION_MIN, Salvage};

@@ -169,7 +169,9 @@ fn spawn_connection(
     let serve = move |registration: Registration| async move {
         let _guards = (open, permit);
         let service = |certificate_principal: Option<&str>| {
-            let connection = security.configure_connection(connection, certificate_principal);
+            let connection = security
+                .configure_connection(connection, certificate_principal)
+                .with_streamed_fetches(chronik_broker::limits::FETCH_CHUNK_BYTES);
             let record_client =
                 |connection: &Rc<Connection>, frame: &Bytes| registration.record_client(connection, frame);
             BrokerService::new(broker, connection, record_client)

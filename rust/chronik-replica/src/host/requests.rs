@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use chronik_log::FoundBatch;
+use chronik_log::{FoundBatch, ReadPlan};
 use chronik_wire::types::{LeaderEpoch, NodeId, Offset, PartitionKey};
 use tokio::sync::oneshot;
 
@@ -203,6 +203,18 @@ impl Host {
             self.replicas.with_replica(key, |replica, _| replica.read(from, up_to, max_bytes, at_least_one));
         let read = read.unwrap_or(Err(ReadError::Stopped(key)));
         self.check_for_corruption(key, read)
+    }
+
+    /// Returns the size and the end of a [read](Self::read) that `max_bytes` cuts short, if the log can tell without reading
+    /// the batches. The read itself reports any error.
+    pub fn plan_read(
+        &self,
+        key: PartitionKey,
+        from: Offset,
+        up_to: Offset,
+        max_bytes: usize,
+    ) -> Option<ReadPlan> {
+        self.replica_for_read(key).ok()?.log().plan_read(from, up_to, max_bytes).ok()?
     }
 
     /// Returns the result of a read unchanged. If the read found a corrupt or missing file, reports it for repair.

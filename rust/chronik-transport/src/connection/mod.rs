@@ -5,6 +5,9 @@
 //! client disconnects, violates the protocol or exceeds a timeout. After a disconnect, reads such as
 //! long-polling fetches are cancelled, and all other complete requests still run in order. The broker's fences keep
 //! those from replacing the changes of the client's next connection.
+//!
+//! A large response arrives in parts. The connection requests the next part when it has sent the previous one, and starts
+//! no request until it has the last.
 
 mod budget;
 mod frame_pool;
@@ -141,6 +144,7 @@ where
         is_flushed: true,
         opened_at: now,
         output: FrameWriter::default(),
+        remaining_bytes: 0,
         pipeline: Pipeline::default(),
         read_state: ReadState::Open,
         writable: true,
@@ -181,6 +185,8 @@ struct Session<T, S, D> {
     is_flushed: bool,
     opened_at: Duration,
     output: FrameWriter,
+    /// The bytes of the last response in `output` that the service has not returned yet.
+    remaining_bytes: usize,
     pipeline: Pipeline,
     read_state: ReadState,
     /// False after a socket error. Further responses are discarded.
@@ -278,7 +284,14 @@ impl<T: AsyncRead + AsyncWrite + Unpin, S: Service, D: Driver> Session<T, S, D> 
         if self.output.pending_bytes() == 0 {
             self.write_since = self.now;
         }
-        self.output.push(response);
+        match std::mem::replace(&mut self.remaining_bytes, self.service.remaining_response_bytes()) {
+            0 => self.output.begin_frame(response, self.remaining_bytes),
+            _ => {
+                // Reading and writing one part is a whole turn's work.
+                self.turn_bytes = limits::CONNECTION_BYTES_PER_TURN;
+                self.output.continue_frame(response);
+            }
+        }
         self.has_new_response = true;
     }
 
@@ -288,11 +301,13 @@ impl<T: AsyncRead + AsyncWrite + Unpin, S: Service, D: Driver> Session<T, S, D> 
     }
 
     fn start_requests(&mut self, context: &mut Context<'_>) -> bool {
-        let mut progress = false;
-        while self.closing.is_none()
-            && self.output.pending_bytes() < limits::RESPONSE_BYTES_MAX
-            && let Some((class, frame)) = self.pipeline.take_startable()
-        {
+        let may_start = self.closing.is_none() && self.output.pending_bytes() < limits::RESPONSE_BYTES_MAX;
+        let mut progress = may_start && self.remaining_bytes > 0 && !self.pipeline.has_started();
+        if progress {
+            // A client that has only closed its side still gets the whole response, so this is no cancellable read.
+            self.pipeline.start(context, RequestClass::Ordered, 0, self.service.continue_response());
+        }
+        while may_start && let Some((class, frame)) = self.pipeline.take_startable() {
             progress = true;
             let bytes = frame.len();
             self.report_backlog(self.has_backlog || self.pipeline.has_waiting());
@@ -420,7 +435,7 @@ impl<T: AsyncRead + AsyncWrite + Unpin, S: Service, D: Driver> Session<T, S, D> 
     /// Discards the responses. Reading continues after a failed write, because the socket may still hold requests.
     fn on_socket_error(&mut self) {
         (self.writable, self.is_flushed) = (false, true);
-        self.output = FrameWriter::default();
+        (self.output, self.remaining_bytes) = (FrameWriter::default(), 0);
         self.on_disconnect();
     }
 

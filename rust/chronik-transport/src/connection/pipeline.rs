@@ -62,6 +62,11 @@ impl Pipeline {
         self.waiting.is_empty() && self.started.is_empty()
     }
 
+    /// Whether a request has started and has not been taken.
+    pub(crate) fn has_started(&self) -> bool {
+        !self.started.is_empty()
+    }
+
     /// Whether a request has been received but not started.
     pub(crate) fn has_waiting(&self) -> bool {
         !self.waiting.is_empty()

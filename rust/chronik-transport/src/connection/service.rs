@@ -19,6 +19,14 @@ pub trait Service {
     }
     /// Returns a future that executes one request.
     fn execute(&self, frame: Bytes) -> RequestFuture;
+    /// Returns how many bytes of the last response are still to come.
+    fn remaining_response_bytes(&self) -> usize {
+        0
+    }
+    /// Returns a future for the next part of those bytes.
+    fn continue_response(&self) -> RequestFuture {
+        Box::pin(std::future::ready(Ok(None)))
+    }
     /// Reports that a read has found nothing. `is_open` checks whether the socket is still open and empty.
     fn on_drained(&self, _is_open: &dyn Fn() -> bool) {}
     /// Reports whether the client has sent requests that the connection has not read or started yet.
@@ -64,6 +72,15 @@ impl<F: Fn(&Rc<Connection>, &Bytes) -> G, G: 'static> Service for BrokerService<
             let _observation = observation;
             broker.handle(&connection, frame).await
         })
+    }
+
+    fn remaining_response_bytes(&self) -> usize {
+        self.connection.remaining_response_bytes()
+    }
+
+    fn continue_response(&self) -> RequestFuture {
+        let (broker, connection) = (Rc::clone(&self.broker), Rc::clone(&self.connection));
+        Box::pin(async move { Ok(Some(broker.continue_response(&connection).await)) })
     }
 
     fn on_drained(&self, is_open: &dyn Fn() -> bool) {

@@ -30,12 +30,24 @@ pub struct FrameWriter {
 impl FrameWriter {
     /// Queues a frame, given as a list of chunks, and prepends its length prefix.
     pub fn push(&mut self, frame: Vec<Bytes>) {
-        let length: usize = frame.iter().map(Bytes::len).sum();
+        self.begin_frame(frame, 0);
+    }
+
+    /// Queues the first chunks of a frame that has `remaining_bytes` more.
+    pub fn begin_frame(&mut self, chunks: Vec<Bytes>, remaining_bytes: usize) {
+        let length = chunks.iter().map(Bytes::len).sum::<usize>() + remaining_bytes;
         // Frames are far smaller than 2 GiB: the broker bounds fetch responses, and other responses are
         // bounded by their request.
         let prefix = u32::try_from(length).unwrap_or(u32::MAX).to_be_bytes();
         self.tail.put_slice(&prefix);
-        for chunk in frame {
+        self.bytes += prefix.len();
+        self.continue_frame(chunks);
+    }
+
+    /// Queues further chunks of the last frame.
+    pub fn continue_frame(&mut self, chunks: Vec<Bytes>) {
+        for chunk in chunks {
+            self.bytes += chunk.len();
             if chunk.len() < ZERO_COPY_MIN_BYTES {
                 self.tail.put_slice(&chunk);
             } else {
@@ -45,7 +57,6 @@ impl FrameWriter {
             }
         }
         self.has_grown |= self.tail.capacity() > limits::WRITE_BUFFER_BYTES_KEPT;
-        self.bytes += length + prefix.len();
     }
 
     /// Returns the number of bytes that have not been written to the socket yet.

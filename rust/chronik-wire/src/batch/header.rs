@@ -25,6 +25,15 @@ pub const MAGIC: i8 = 2;
 /// The position of the magic byte, which is the same in the older message formats.
 const MAGIC_AT: usize = 16;
 
+/// Returns the beginning of a batch that is longer than the `remaining_bytes` of its records field. Clients discard such
+/// a batch, because Apache Kafka cuts a fetch response at any byte.
+pub fn truncated_batch_start(base_offset: Offset, remaining_bytes: usize) -> Bytes {
+    let length = i32::try_from(remaining_bytes.max(HEADER_BYTES)).unwrap_or(i32::MAX);
+    let fields: [&[u8]; 4] =
+        [&base_offset.0.to_be_bytes(), &length.to_be_bytes(), &[0; 4], &MAGIC.to_be_bytes()];
+    fields.concat().into_iter().take(remaining_bytes).collect()
+}
+
 /// The attribute bits of a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub struct Attributes(pub i16);

@@ -44,7 +44,10 @@ pub use compression::release_codec_contexts;
 pub use compression_type::Compression;
 pub use end_transaction::EndTransaction;
 pub use error::BatchError;
-pub use header::{Attributes, BatchHeader, HEADER_BYTES, MAGIC, OVERHEAD_BYTES, assert_batches_in_range};
+pub use header::{
+    Attributes, BatchHeader, HEADER_BYTES, MAGIC, OVERHEAD_BYTES, assert_batches_in_range,
+    truncated_batch_start,
+};
 pub use key_fingerprint::KeyFingerprint;
 pub use produced::{BatchLimits, validate_produced};
 pub use record_stream::RecordStream;

@@ -12,10 +12,11 @@ use super::{DecodeError, EncodeError, Field, Kind, Layout, Reader, Writer};
 pub struct Records {
     chunks: Vec<Bytes>,
     byte_count: usize,
+    gap_bytes: usize,
 }
 
 impl Records {
-    pub const EMPTY: Records = Records { chunks: Vec::new(), byte_count: 0 };
+    pub const EMPTY: Records = Records { chunks: Vec::new(), byte_count: 0, gap_bytes: 0 };
 
     /// Appends a chunk of complete batches. An empty chunk is ignored.
     pub fn push(&mut self, chunk: Bytes) {
@@ -25,7 +26,12 @@ impl Records {
         }
     }
 
-    /// Returns the total size in bytes.
+    /// Makes the encoding announce `bytes` more than the chunks have, and end with a [gap](Writer::put_gap) for them.
+    pub fn set_gap(&mut self, bytes: usize) {
+        self.gap_bytes = bytes;
+    }
+
+    /// Returns the total size of the chunks in bytes.
     pub fn len(&self) -> usize {
         self.byte_count
     }
@@ -99,9 +105,12 @@ impl Field for Records {
     }
 
     fn write(&self, writer: &mut Writer, layout: Layout) -> Result<(), EncodeError> {
-        writer.put_length(self.byte_count, layout.flexible)?;
+        writer.put_length(self.byte_count + self.gap_bytes, layout.flexible)?;
         for chunk in &self.chunks {
             writer.put_bytes(chunk);
+        }
+        if self.gap_bytes > 0 {
+            writer.put_gap();
         }
         Ok(())
     }

@@ -116,6 +116,12 @@ impl Writer {
         }
     }
 
+    /// Marks where the sender inserts bytes that it does not have yet. The mark is the only kind of empty chunk.
+    pub fn put_gap(&mut self) {
+        self.finish_current_chunk();
+        self.chunks.push(Bytes::new());
+    }
+
     /// Appends an unsigned varint.
     #[inline(never)]
     pub fn put_unsigned_varint(&mut self, value: u32) {

@@ -30,8 +30,9 @@ use tokio::sync::oneshot;
 
 use crate::api::fetch::replica_steps::{
     Admission, FetchTarget, PartitionReadResult, ReadLimit, ReadOptions, ReadPermit, end_offset_of,
-    error_data,
+    error_data, trim_aborted_transactions,
 };
+use crate::state::response_stream::UnreadRecords;
 
 /// A partition as a request names it.
 pub(crate) type PartitionId = (Rc<TopicNameOrId>, i32);
@@ -74,7 +75,9 @@ pub(crate) struct PartitionFetch {
     /// The position in the order of the response.
     pub(crate) rank: u64,
     pub(crate) result: PartitionData,
-    /// The memory of the records.
+    /// The records that follow those in `result`, and are read while the response is sent.
+    pub(crate) unread: Option<UnreadRecords>,
+    /// The memory of the records in `result`.
     pub(crate) memory: Option<Charge>,
     /// Whether the last read omitted the first batch for lack of memory.
     pub(crate) lacks_memory: bool,
@@ -98,6 +101,7 @@ impl PartitionFetch {
             topic,
             request,
             rank,
+            unread: None,
             memory: None,
             lacks_memory: false,
             target: None,
@@ -118,8 +122,10 @@ impl PartitionFetch {
     /// Returns where the result ends, if the local replica has served it.
     pub(crate) fn extent(&self, options: &ReadOptions) -> Option<(ReadPermit, ReadExtent)> {
         let FetchState::Served(permit) = self.state else { return None };
+        let end =
+            self.unread.map(|unread| unread.end).or_else(|| end_offset_of(self.result.records.chunks()));
         let extent = ReadExtent {
-            next: end_offset_of(self.result.records.chunks()).unwrap_or(Offset(self.request.fetch_offset)),
+            next: end.unwrap_or(Offset(self.request.fetch_offset)),
             high_watermark: Offset(self.result.high_watermark),
             last_stable_offset: options.committed_only.then_some(Offset(self.result.last_stable_offset)),
         };
@@ -188,15 +194,15 @@ impl PartitionFetch {
     /// Discards the result and moves from `Served` back to `Gated`.
     pub(crate) fn return_to_gate(&mut self, gate: oneshot::Receiver<Result<GatePass, GateError>>) {
         if let FetchState::Served(permit) = self.state {
-            self.result = PartitionData::default();
+            (self.result, self.unread) = (PartitionData::default(), None);
             self.has_returned_to_gate = true;
             self.state = FetchState::Gated { permit, gate };
         }
     }
 
-    /// Returns the size of the records in the result, in bytes.
+    /// Returns the size of the records in the response, in bytes.
     pub(crate) fn record_bytes(&self) -> usize {
-        self.result.records.len()
+        self.result.records.len() + self.unread.map_or(0, |unread| unread.bytes)
     }
 
     /// Moves from `Unresolved` to `Resolved`.
@@ -295,7 +301,7 @@ impl PartitionFetch {
     pub(crate) fn on_read(&mut self, permit: ReadPermit, result: PartitionReadResult) {
         self.diagnostics.role = Some(permit.role);
         (self.result, self.is_at_end, self.reaches_end) = (result.data, result.is_at_end, result.reaches_end);
-        (self.memory, self.lacks_memory) = (result.memory, result.lacks_memory);
+        (self.unread, self.memory, self.lacks_memory) = (result.unread, result.memory, result.lacks_memory);
         self.state = if result.is_final {
             FetchState::Done
         } else if result.is_partial {
@@ -309,7 +315,8 @@ impl PartitionFetch {
     pub(crate) fn cut_to(&mut self, limit: ReadLimit) {
         let held_bytes = self.record_bytes();
         if held_bytes > limit.max_bytes {
-            self.result = limit.cut(std::mem::take(&mut self.result));
+            (self.result, self.unread) = (limit.cut(std::mem::take(&mut self.result)), None);
+            trim_aborted_transactions(&mut self.result);
             self.reaches_end &= self.record_bytes() == held_bytes;
         }
     }
@@ -324,7 +331,7 @@ impl PartitionFetch {
 
     /// Sets the final result and moves to `Done`.
     pub(crate) fn finish(&mut self, result: PartitionData) {
-        self.result = result;
+        (self.result, self.unread) = (result, None);
         self.state = FetchState::Done;
     }
 

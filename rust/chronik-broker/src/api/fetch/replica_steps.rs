@@ -35,6 +35,7 @@ use tokio::sync::oneshot;
 use super::preferred_replica::{RackInfo, followers_in_rack, select_preferred_replica};
 use crate::shard::errors;
 use crate::shard::response_memory;
+use crate::state::response_stream::UnreadRecords;
 
 /// The `max_bytes` with which another node requests only watermarks. Release 0.8 adds one batch.
 pub(crate) const WATERMARKS_ONLY: i32 = -1;
@@ -88,6 +89,8 @@ pub(crate) struct ReadOptions {
     pub(crate) fetch_from_followers: bool,
     /// `None` unless the client may be redirected to a preferred read replica (KIP-392).
     pub(crate) racks: Option<Arc<RackInfo>>,
+    /// The size of a chunk, if the response may be streamed.
+    pub(crate) chunk_bytes: Option<usize>,
 }
 
 /// The parameters that a replica needs to serve one partition. It is cheap to clone, because each read sends
@@ -181,16 +184,19 @@ impl ReadLimit {
                 }
                 kept.push(batch.clone());
             }
-            let end = end_offset_of(kept.chunks()).unwrap_or(Offset::ZERO);
-            data.aborted_transactions
-                .iter_mut()
-                .for_each(|list| list.retain(|aborted| aborted.first_offset < end.0));
             let mut kept = kept.chunks().to_vec();
             response_memory::detach(&mut kept, data.records.len());
             data.records = kept.into_iter().collect();
+            trim_aborted_transactions(&mut data);
         }
         data
     }
+}
+
+/// Removes the aborted transactions that begin after the records of a result.
+pub(crate) fn trim_aborted_transactions(data: &mut PartitionData) {
+    let end = end_offset_of(data.records.chunks()).unwrap_or(Offset::ZERO);
+    data.aborted_transactions.iter_mut().for_each(|list| list.retain(|aborted| aborted.first_offset < end.0));
 }
 
 /// The result of [`admit`] for one partition.
@@ -208,6 +214,8 @@ pub(crate) enum Admission {
 #[derive(Debug)]
 pub(crate) struct PartitionReadResult {
     pub(crate) data: PartitionData,
+    /// The records that follow those in `data`, and are read while the response is sent.
+    pub(crate) unread: Option<UnreadRecords>,
     /// Whether the result ends the long poll, as an error or a diverging epoch does.
     pub(crate) is_final: bool,
     /// Whether the log has no records that the consumer may read at its fetch offset.
@@ -224,6 +232,10 @@ pub(crate) struct PartitionReadResult {
 }
 
 impl PartitionReadResult {
+    pub(crate) fn record_bytes(&self) -> usize {
+        self.data.records.len() + self.unread.map_or(0, |unread| unread.bytes)
+    }
+
     /// Puts the records of the earlier read in front, and drops the batches that exceed `limit`.
     pub(crate) fn complete(
         mut self,
@@ -232,6 +244,7 @@ impl PartitionReadResult {
         memory: &Arc<MemoryBudget>,
     ) -> PartitionReadResult {
         if let Some(offset) = self.continues_at {
+            trim_aborted_transactions(&mut earlier);
             self.data.records.chunks().iter().for_each(|batch| earlier.records.push(batch.clone()));
             if let (Some(all), Some(new)) =
                 (&mut earlier.aborted_transactions, self.data.aborted_transactions)
@@ -242,6 +255,10 @@ impl PartitionReadResult {
             (self.data.records, self.data.aborted_transactions) =
                 (earlier.records, earlier.aborted_transactions);
             self.memory = response_memory::charge(memory, self.data.records.len());
+        }
+        if self.record_bytes() > limit.max_bytes && self.unread.take().is_some() {
+            // The next read plans the rest with the final limit.
+            self.is_partial = true;
         }
         let read_bytes = self.data.records.len();
         self.data = limit.cut(self.data);
@@ -449,21 +466,37 @@ fn read_records(
     let allowed = limit.within(&host.config().memory).after(held_bytes);
     let limit = limit.after(held_bytes);
     let mut step_bytes = allowed.max_bytes.min(crate::limits::FETCH_BYTES_PER_TURN);
-    let mut data = data_with_watermarks(spec, view);
+    let (key, mut data, mut unread) = (spec.target.key, data_with_watermarks(spec, view), None);
     if from < end {
-        let mut batches = host.read(spec.target.key, from, end, step_bytes, allowed.at_least_one)?;
+        // A batch is verified before any of it is sent, so streaming does not help with large ones.
+        let plan =
+            spec.options.chunk_bytes.filter(|bytes| 2 * bytes <= allowed.max_bytes).and_then(|bytes| {
+                let plan = host.plan_read(key, from, end, allowed.max_bytes)?;
+                (plan.first_bytes <= bytes && plan.first_bytes < plan.bytes).then_some(plan)
+            });
+        step_bytes = plan.map_or(step_bytes, |plan| plan.first_bytes);
+        let mut batches = host.read(key, from, end, step_bytes, allowed.at_least_one)?;
         // The next batch may be larger than a step. Finding that out reads only its header.
         while batches.is_empty() && step_bytes < allowed.max_bytes {
             step_bytes = allowed.max_bytes.min(2 * step_bytes);
-            batches = host.read(spec.target.key, from, end, step_bytes, false)?;
+            batches = host.read(key, from, end, step_bytes, false)?;
         }
         assert_batches_in_range(&batches, from, end);
+        let batches_end = end_offset_of(&batches);
+        unread = plan.zip(batches_end).map(|(plan, from)| UnreadRecords {
+            key,
+            leader_epoch: view.leader_epoch,
+            from,
+            end: plan.end,
+            bytes: plan.bytes - plan.first_bytes,
+        });
         // At the end of the log, the read buffer ends with the batches.
-        if end_offset_of(&batches) < Some(view.high_watermark) {
+        if batches_end < Some(view.high_watermark) {
             response_memory::detach(&mut batches, step_bytes);
         }
         if spec.options.committed_only {
-            data.aborted_transactions = Some(aborted_transactions_in(host, spec.target.key, from, &batches)?);
+            let result_end = unread.map(|unread| unread.end).or(batches_end);
+            data.aborted_transactions = Some(aborted_transactions_in(host, key, from, result_end)?);
         }
         data.records = batches.into_iter().collect();
     }
@@ -474,9 +507,13 @@ fn read_records(
         reaches_end,
         lacks_memory: !reaches_end && data.records.is_empty() && limit.at_least_one && !allowed.at_least_one,
         memory: response_memory::charge(&host.config().memory, data.records.len()),
-        is_partial: step_bytes < allowed.max_bytes && !reaches_end && !data.records.is_empty(),
+        is_partial: step_bytes < allowed.max_bytes
+            && !reaches_end
+            && !data.records.is_empty()
+            && unread.is_none(),
         continues_at: held.map(|_| from),
         data,
+        unread,
     })
 }
 
@@ -502,6 +539,7 @@ fn error_with_leader_hint(spec: &FetchSpec, code: ErrorCode, view: Option<&ReadV
 fn final_result(data: PartitionData) -> PartitionReadResult {
     PartitionReadResult {
         data,
+        unread: None,
         is_final: true,
         is_at_end: false,
         reaches_end: false,
@@ -546,16 +584,15 @@ fn data_with_watermarks(spec: &FetchSpec, view: &ReadView) -> PartitionData {
     watermarks.to_data(spec.request.partition, &spec.options)
 }
 
-/// Returns the aborted transactions that overlap `batches`. A `read_committed` consumer uses them to skip
+/// Returns the aborted transactions that overlap the records from `from` to `end`. A `read_committed` consumer uses them to skip
 /// aborted records.
 fn aborted_transactions_in(
     host: &Host,
     key: PartitionKey,
     from: Offset,
-    batches: &[Bytes],
+    end: Option<Offset>,
 ) -> Result<Vec<AbortedTransaction>, ReadError> {
-    let aborted =
-        end_offset_of(batches).map_or(Ok(Vec::new()), |end| host.aborted_transactions(key, from, end))?;
+    let aborted = end.map_or(Ok(Vec::new()), |end| host.aborted_transactions(key, from, end))?;
     let to_wire = |aborted: chronik_replica::AbortedTransaction| AbortedTransaction {
         producer_id: aborted.producer,
         first_offset: aborted.first_offset.0,

@@ -20,7 +20,8 @@
 //!    read that reaches the end of the log then waits for that commit, and is repeated.
 //! 4. If there are fewer than `min_bytes` of records, the request waits for up to `max_wait_ms`, and reads
 //!    again whenever a partition changes. This long poll does not pass the gate again.
-//! 5. The handler omits the partitions that are unchanged within the session, and responds.
+//! 5. The handler omits the partitions that are unchanged within the session, and responds. Most records of a large
+//!    response are read only while it is being sent (see `fetch/request/streaming`).
 //!
 //! If a size limit cuts the result short, the next fetch continues the read without steps 1 to 4, until a result would
 //! reach the end of the log (see `fetch/request/continuing`).

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use chronik_history::{Record, Text};
-use chronik_wire::batch::{BatchBuilder, BatchView, EndTransaction, split_batches};
+use chronik_wire::batch::{BatchBuilder, BatchError, BatchView, EndTransaction, split_batches};
 use chronik_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic, PartitionData};
 use chronik_wire::messages::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 use chronik_wire::messages::metadata::{MetadataRequest, MetadataRequestTopic};
@@ -115,14 +115,21 @@ pub(super) fn build_metadata_request(topic_partition: &TopicPartition) -> Metada
     }
 }
 
+/// Returns the batches of a result. As in Apache Kafka, a truncated batch may follow them.
+pub(super) fn complete_batches(data: &PartitionData) -> impl Iterator<Item = BatchView> {
+    split_batches(data.records.to_bytes()).enumerate().map_while(|(position, batch)| match batch {
+        Err(BatchError::Truncated { .. }) if position > 0 => None,
+        batch => Some(batch.expect("a result begins with a complete batch, and has only valid ones")),
+    })
+}
+
 /// Returns the records at or after `offset` that an application would see, and the next offset to fetch.
 /// Control batches and the aborted transactions listed in the response are skipped.
 pub(super) fn decode_visible_records(data: &PartitionData, offset: i64) -> (Vec<Record>, Option<i64>) {
     let mut records = Vec::new();
     let mut next = None;
     let mut aborted = AbortedFilter::new(data);
-    for batch in split_batches(data.records.to_bytes()) {
-        let batch = batch.expect("a response contains only complete batches");
+    for batch in complete_batches(data) {
         batch.verify_checksum().expect("a fetched batch has a valid checksum");
         next = Some(batch.header().next_offset().0);
         if aborted.should_skip(&batch) {

@@ -8,7 +8,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use chronik_wire::batch::{BatchBuilder, split_batches};
+use chronik_wire::batch::BatchBuilder;
 use chronik_wire::types::NodeId;
 
 use super::batches::TIMESTAMP_MS;
@@ -146,8 +146,7 @@ async fn read_table(
             client.send_with_timeout(client.timeout_us(), node, false, FETCH_VERSION, &request).await;
         let data =
             response.ok()?.responses.pop()?.partitions.pop().filter(|data| data.error_code.is_none())?;
-        for batch in split_batches(data.records.to_bytes()) {
-            let batch = batch.expect("a response contains only complete batches");
+        for batch in super::requests::complete_batches(&data) {
             batch.verify_checksum().expect("a fetched batch has a valid checksum");
             for record in batch.records().expect("a fetched batch can be decompressed") {
                 let record = record.expect("a fetched record can be decoded");

@@ -19,6 +19,9 @@ use crate::environment::{Environment, Event};
 use crate::registry_endpoint::RegistryEndpoint;
 use crate::sockets::{Listener, NodeEnd, Socket};
 
+/// Connections take turns with these sizes. With the real one, the small logs of a schedule would never be streamed.
+const FETCH_CHUNK_SIZES: [usize; 5] = [128, 256, 512, 2_048, chronik_broker::limits::FETCH_CHUNK_BYTES];
+
 impl Node {
     /// Spawns the task that serves a new connection on one of the shards.
     pub(crate) fn accept(&self, env: &Rc<Environment>, socket: Rc<Socket>) {
@@ -36,6 +39,8 @@ impl Node {
             Connection::new(id, SocketAddr::from(([127, 0, 0, 1], 1)), listener != Listener::Kafka);
         let connection =
             if listener == Listener::Sasl { connection.with_sasl(sasl_settings()) } else { connection };
+        let connection =
+            connection.with_streamed_fetches(FETCH_CHUNK_SIZES[id as usize % FETCH_CHUNK_SIZES.len()]);
         let limits = PerConnectionLimits::from(&broker.node().settings().connections);
         let (watch_env, clock) = (Rc::clone(&env), Rc::clone(&self.clock));
         let watch = move |connection: &Rc<Connection>, frame: &Bytes| {

@@ -1,6 +1,6 @@
 //! A Fetch request in progress: which partitions it visits, and their admission. Its wait loop is in `waiting`, its
 //! confirmation in `gates`, its log reads in `reads`, its reads at other nodes in `forwarding`, and its response in
-//! `response`. A request that needs no gate ends in `continuing`.
+//! `response`. A request that needs no gate ends in `continuing`, and `streaming` reads the rest of a large response.
 
 mod continuing;
 mod forwarding;
@@ -9,6 +9,7 @@ mod reads;
 mod redirects;
 mod response;
 mod stragglers;
+pub(crate) mod streaming;
 mod waiting;
 
 use std::collections::HashSet;
@@ -80,6 +81,12 @@ impl ActiveFetch {
         let settings = broker.topic_configs.broker_settings(&broker.node.image(), config);
         let max_bytes = usize::try_from(request.max_bytes).unwrap_or(0).min(settings.fetch_max_bytes);
         let max_bytes = max_bytes.min(limits::FETCH_RESPONSE_BYTES_MAX).min(quota_bytes);
+        // A timeline, and a test that holds responses, inspect all records.
+        let stream = context
+            .connection
+            .response_stream
+            .as_ref()
+            .filter(|_| context.trace.is_none() && context.hold.is_none());
         ActiveFetch {
             subscription,
             partitions: Vec::new(),
@@ -91,6 +98,7 @@ impl ActiveFetch {
                     || request.max_bytes != replica_steps::WATERMARKS_ONLY,
                 fetch_from_followers: config.fetch_from_followers,
                 racks: rack_info_for_redirect(&context, &request.rack_id),
+                chunk_bytes: stream.map(|stream| stream.chunk_bytes),
             },
             quota,
             max_bytes,

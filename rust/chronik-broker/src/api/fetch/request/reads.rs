@@ -146,7 +146,7 @@ fn read_ahead(
         let limit = ReadLimit::new(spec.request(), max_bytes, used_bytes, may_use_reserve);
         let (result, miss) = read_non_blocking(|| read_partition(host, &spec, permit, limit));
         // A cold partition has a backlog, which probably fills its limit.
-        read_bytes += if miss.is_some() { limit.max_bytes } else { result.data.records.len() };
+        read_bytes += if miss.is_some() { limit.max_bytes } else { result.record_bytes() };
         ahead.push_back(miss.map_or(Ok(result), Err));
     }
     ShardReads { ahead, unread }

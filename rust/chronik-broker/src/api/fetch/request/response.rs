@@ -50,7 +50,7 @@ impl ActiveFetch {
                 self.subscription.quiet_results(&self.options).inspect(|part| log_fetch(context, part));
             listed.extend(quiet.filter(|_| is_full).map(|part| (part.rank, part.topic, part.result)));
         }
-        let (mut hints, now_ms) = (Vec::new(), broker.runtime.now_ms());
+        let (mut hints, mut gaps, now_ms) = (Vec::new(), Vec::new(), broker.runtime.now_ms());
         for mut part in self.partitions {
             if context.connection.is_client() {
                 update_counters(&broker.node.counters, &part);
@@ -72,8 +72,13 @@ impl ActiveFetch {
                 hints.push(part.result.current_leader.clone());
             }
             if self.subscription.finish(&part, &broker.node.statuses, now_ms) || is_full {
+                part.result.records.set_gap(part.unread.map_or(0, |unread| unread.bytes));
+                gaps.extend(part.unread);
                 listed.push((part.rank, part.topic, part.result));
             }
+        }
+        if let Some(stream) = &context.connection.response_stream {
+            stream.set_gaps(gaps);
         }
         broker.fetch_sessions.borrow_mut().end_fetch(session, self.subscription, &context.connection);
         listed.sort_by_cached_key(|(rank, ..)| *rank);
