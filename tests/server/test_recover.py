@@ -207,7 +207,7 @@ def test_another_disk_supplies_the_records_that_only_its_journal_has(processes, 
     with Connection(processes[2].address, timeout=TIMEOUT) as connection:
         wait_for(lambda: journals.produce(connection, written, 100) or (two / "node/journal").exists(), TIMEOUT)
         journals.produce(connection, written, 100)
-        (segment,) = replica_with(two, written[-1].encode()).glob("*.log")
+        segment = journals.wait_for_segment(two, written[-1])
         length = segment.stat().st_size
         journals.produce(connection, written, 5)
     processes.kill()
