@@ -43,7 +43,7 @@ def test_streamed_responses_equal_those_of_a_cluster_with_a_timeline_which_does_
             cluster.end_offsets("backlog")
             with Connection(cluster.bootstrap_servers) as connection:
                 for started in [connection.start("Fetch", 11, **fields) for fields in requests]:
-                    results += connection.finish("Fetch", 11, started)["responses"][0]["partitions"]
+                    results.extend(connection.finish("Fetch", 11, started)["responses"][0]["partitions"])
     assert sum(len(result["records"]) > 1_000_000 for result in plain) > 20
     for expected, result in zip(plain, streamed, strict=True):
         # A truncated batch stands for the Raft entries among the batches.
