@@ -86,16 +86,9 @@ def test_scale_out_and_in(release):
         (row,) = [line.split() for line in description.splitlines() if "chronik-3.chronik-nodes" in line]
         assert int(row[5]) > 0, f"node 3 has no replica:\n{description}"
         assert "not been removed from the cluster: chronik-3" in release.fail(f"{UPGRADE} --set replicas=3")
-        # The kubelet updates the file some time after the scale-out. The next test shows why that matters.
-        release.wait_for_output("kubectl exec chronik-0 -- chronik-server --check", "chronik-3.chronik-nodes")
         release.follow("Scale", 1)
     ledger.check()
     assert release.pod_ids() == before
-
-
-@pytest.mark.xfail(raises=AssertionError, reason="`remove` validates --node-id as the id of the configured node")
-def test_remove_looks_up_a_node_in_the_cluster_and_not_in_the_file(release):
-    assert "among the peers" not in release.fail("kubectl exec chronik-0 -- chronik-server remove --node-id 3")
 
 
 def test_deleted_volume_and_then_a_hung_node(release):

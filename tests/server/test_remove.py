@@ -8,6 +8,7 @@ from chronik.testing import Connection, wait_for
 from tests.support import cli
 from tests.support.backups import values
 from tests.support.platforms import OWN_CONSOLE, interrupt
+from tests.support.servers import SERVER
 from tests.support.tiers import slow
 
 
@@ -41,7 +42,8 @@ def test_a_removal_is_interrupted_cancelled_rejected_and_finished(processes, tmp
     assert code == 1
     assert "is not being removed" in message
 
-    assert run(processes.remove_command(4))[0] == 0
+    # The file of node 1 does not list node 4, which joined later.
+    assert run([str(SERVER), "remove", "--node-id", "4", "--config", str(tmp_path / "node1.toml")])[0] == 0
     peer_down_count = processes[1].log().count("peer is down")
     processes[3].kill()
     wait_for(lambda: processes[1].log().count("peer is down") > peer_down_count, 30)

@@ -91,8 +91,11 @@ pub fn run(args: impl IntoIterator<Item = OsString>) -> i32 {
     // A health check must exit with 0 or 1, because Docker reserves exit code 2.
     let config_error_code =
         if matches!(invocation.action, Action::Health(_)) { EXIT_FAILED } else { EXIT_USAGE };
-    let Some((settings, mut findings)) = loading::load_or_print_errors(&invocation.flags, Settings::resolve)
-    else {
+    let resolve = match invocation.action {
+        Action::Remove | Action::CancelRemoval => Settings::resolve_for_removal,
+        _ => Settings::resolve,
+    };
+    let Some((settings, mut findings)) = loading::load_or_print_errors(&invocation.flags, resolve) else {
         return config_error_code;
     };
     let finished = match &invocation.action {

@@ -16,7 +16,7 @@ use crate::{encoding, output, platform};
 const FILE_BYTES_MAX: u64 = 4 << 20;
 
 type Flags = BTreeMap<&'static str, String>;
-/// [`Settings::resolve`] or [`Settings::resolve_addresses`].
+/// [`Settings::resolve`] or one of its variants.
 type Resolve = fn(&ConfigInputs<'_>) -> (Option<Settings>, Findings);
 
 /// Resolves the settings. If that fails, prints the errors and returns `None`.

@@ -24,11 +24,11 @@ use chronik_node::address::HostPort;
 use chronik_node::config_catalogue::{misspelt_among, nearest_among, server_keys};
 use chronik_node::{AutoReadmit, DirectoryContents, Durability};
 
-use crate::catalogue::{self, CONFIG, KAFKA_VARIABLES, LOG, RACK};
+use crate::catalogue::{self, CONFIG, KAFKA_VARIABLES, LOG, NODE_ID, RACK};
 use crate::file::ConfigFile;
 use crate::findings::{Finding, Findings};
 use crate::kafka::listeners::split_list;
-use crate::layers::{Layers, Sourced};
+use crate::layers::{Layers, Source, Sourced};
 use crate::{env, misplaced};
 
 use earlier_directory::EarlierNode;
@@ -99,6 +99,21 @@ impl Settings {
     pub fn resolve(inputs: &ConfigInputs<'_>) -> (Option<Settings>, Findings) {
         let (settings, findings) = Settings::resolve_addresses(inputs);
         (settings.filter(|_| findings.errors.is_empty()), findings)
+    }
+
+    /// Like [`Settings::resolve`], for `remove`. Its `--node-id` names the node to remove, and the configuration of another
+    /// node need not list that one.
+    pub(crate) fn resolve_for_removal(inputs: &ConfigInputs<'_>) -> (Option<Settings>, Findings) {
+        let mut flags = inputs.flags.clone();
+        if let Some(flag) = NODE_ID.row.names.flag
+            && let Some(Ok(id)) = flags.remove(flag).map(|id| (NODE_ID.parse)(&id))
+            && let (Some(settings), findings) = Settings::resolve(&ConfigInputs { flags: &flags, ..*inputs })
+            && !settings.peers.is_empty()
+        {
+            let node_id = Sourced { value: id, source: Source::Flag(flag) };
+            return (Some(Settings { node_id, ..settings }), findings);
+        }
+        Settings::resolve(inputs)
     }
 
     /// Like [`Settings::resolve`], but also returns settings if the errors concern neither the node's ID nor its
