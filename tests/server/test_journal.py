@@ -3,15 +3,18 @@
 import os
 import re
 import shutil
+import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
 import chronik
-from chronik.testing import Connection
+from chronik.testing import Connection, wait_for
 from tests.support.backups import TIMEOUT, command, serve, tree, values
 from tests.support.journals import TOPIC, produce, produce_until_journaled, write_and_cut_power
+from tests.support.platforms import needs_proc
 from tests.support.ports import free_ports
+from tests.support.servers import single_server
 from tests.support.tiers import slow
 
 # The first tier replays a stored journal, in test_stored_data.py.
@@ -130,6 +133,22 @@ def test_a_killed_node_restores_the_records_that_it_had_not_written_to_their_seg
     data = tmp_path / "data"
     with serve(data) as server, Connection(server.address, timeout=TIMEOUT) as connection:
         written = produce_until_journaled(connection, data)
+    assert stored_values(data) == written
+
+
+@needs_proc
+def test_a_replica_continues_after_neither_the_journal_nor_the_segment_was_writable(tmp_path):
+    data = tmp_path / "data"
+    with single_server(data) as server, Connection(server.address, timeout=TIMEOUT) as connection:
+        written = produce_until_journaled(connection, data)
+        subprocess.run(["prlimit", f"--pid={server.process.pid}", "--fsize=0:"], check=True)
+        assert connection.produce(TOPIC, [b"delayed"], timeout_ms=300).error_code != 0
+        subprocess.run(["prlimit", f"--pid={server.process.pid}", "--fsize=unlimited:"], check=True)
+        written.append("delayed")
+        wait_for(
+            lambda: connection.list_offsets(TOPIC).offset == len(written), TIMEOUT, "the sync of the delayed record"
+        )
+        produce(connection, written, 1)
     assert stored_values(data) == written
 
 

@@ -148,7 +148,7 @@ impl LastSegmentUpdate {
     /// Writes and syncs the record, unless the log was truncated or a later segment was recorded in the
     /// meantime. A transient write error is ignored. The segment and its directory entry must already be
     /// durable.
-    pub(crate) fn run(self) -> Result<(), LogError> {
+    pub(crate) fn run(&self) -> Result<(), LogError> {
         let mut written = self.target.0.lock();
         if written.truncations != self.truncations || written.record >= self.record {
             return Ok(());

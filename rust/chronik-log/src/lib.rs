@@ -144,6 +144,6 @@ pub use set_aside::{
 pub use snapshot::{PendingSnapshot, Snapshot, StateEncoder};
 pub use snapshot_job::{SnapshotJob, SnapshotJobReport};
 pub use state::{HardState, STATE_FILE, lacks_last_segment_record};
-pub use sync::{SyncBatch, SyncDone};
+pub use sync::{SyncBatch, SyncDone, SyncOutcome};
 pub use terms::EpochEnd;
 pub use write_times::WriteTimes;

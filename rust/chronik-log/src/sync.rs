@@ -17,7 +17,7 @@ pub struct SyncBatch {
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) dir: Box<str>,
     /// The journal's commits of the new vote and the new entries. A file that one of them covers is not among `files`.
-    pub(crate) commits: [Option<PendingCommit>; 2],
+    pub(crate) commits: Vec<PendingCommit>,
     pub(crate) files: Vec<Arc<dyn DiskFile>>,
     pub(crate) with_dir: bool,
     /// Set if the last segment is not yet recorded in the state file.
@@ -34,20 +34,48 @@ pub struct SyncDone {
     pub(crate) truncations: u64,
 }
 
+/// The result of [`SyncBatch::sync_in_steps`].
+#[derive(Debug)]
+pub enum SyncOutcome {
+    /// Everything in the batch is durable.
+    Done(SyncDone),
+    /// A step before an fsync had a [transient](LogError::is_transient) error, such as the write of buffered appends to a
+    /// full disk. Nothing is lost. Pass the batch to [`postpone_sync`](crate::PartitionLog::postpone_sync).
+    Postponed(Box<SyncBatch>, LogError),
+    /// The data may be lost, as after an error of [`SyncBatch::sync`].
+    Failed(LogError),
+}
+
 impl SyncBatch {
     /// Syncs the files and the directory, blocking until they are durable. After an error, call
     /// [`poison`](crate::PartitionLog::poison) and stop the replica. A failed fsync must not be retried,
     /// because the retry can succeed although the data is lost.
     pub fn sync(self) -> Result<SyncDone, LogError> {
-        self.sync_in_steps(|| ())
+        self.run(|| ())
     }
 
-    /// Works like [`sync`](Self::sync), and calls `on_step` after each operation that waits for the disk.
-    pub fn sync_in_steps(self, on_step: impl Fn()) -> Result<SyncDone, LogError> {
-        if self.poisoned {
-            return Err(LogError::Poisoned { dir: self.dir.into() });
+    /// Works like [`sync`](Self::sync), but returns a batch that can be repeated, and calls `on_step` after each operation
+    /// that waits for the disk.
+    pub fn sync_in_steps(self, on_step: impl Fn()) -> SyncOutcome {
+        match self.run(on_step) {
+            Ok(done) => SyncOutcome::Done(done),
+            Err(error) if error.is_transient() => SyncOutcome::Postponed(Box::new(self), error),
+            Err(error) => SyncOutcome::Failed(error),
         }
-        self.commits.into_iter().flatten().try_for_each(|commit| commit().inspect(|()| on_step()))?;
+    }
+
+    /// Adds the work of an earlier batch of the same log. This batch has its own update of the last segment.
+    pub(crate) fn include(&mut self, earlier: SyncBatch) {
+        self.commits.splice(..0, earlier.commits);
+        self.files.extend(earlier.files);
+        self.with_dir |= earlier.with_dir;
+    }
+
+    fn run(&self, on_step: impl Fn()) -> Result<SyncDone, LogError> {
+        if self.poisoned {
+            return Err(LogError::Poisoned { dir: self.dir.to_string() });
+        }
+        self.commits.iter().try_for_each(|commit| commit().inspect(|()| on_step()))?;
         for file in &self.files {
             file.sync()?;
             on_step();
@@ -56,7 +84,7 @@ impl SyncBatch {
             self.disk.sync_dir(&self.dir)?;
             on_step();
         }
-        self.last_segment.map_or(Ok(()), |update| update.run().inspect(|()| on_step()))?;
+        self.last_segment.as_ref().map_or(Ok(()), |update| update.run().inspect(|()| on_step()))?;
         Ok(self.done)
     }
 

@@ -269,6 +269,43 @@ fn acknowledged_appends_use_the_reserve_if_the_disk_fills_before_they_are_writte
     assert!(!node.unwritten_bytes(&files).contains(&0) && files.reserved_bytes() == LARGE_RING);
 }
 
+/// Returns a node whose first log has an append in memory, when the disk is full and the reserve is used up.
+fn node_with_unwritable_append(files: &MemDisk) -> Node {
+    let mut node = Node::with_journal(files, LARGE_RING);
+    node.append(LOGS[0], 1_000).unwrap();
+    files.release_reserved(u64::MAX);
+    files.set_quota(Some(files.used_bytes()));
+    node
+}
+
+#[test]
+fn sync_that_cannot_write_its_appends_is_repeated_until_they_are_durable() {
+    let files = MemDisk::new();
+    let mut node = node_with_unwritable_append(&files);
+    let scope = FileScope::everywhere().with_suffix("journal");
+    files.inject_fault(FaultPlan { fault: DiskFault::Write, scope, skip: 0, times: 1 });
+    for _ in 0..2 {
+        let outcome = node.log(LOGS[0]).take_sync_batch().unwrap().sync_in_steps(|| ());
+        let SyncOutcome::Postponed(batch, LogError::DiskFull { .. }) = outcome else { panic!("{outcome:?}") };
+        node.log(LOGS[0]).postpone_sync(batch);
+    }
+    files.set_quota(None);
+    node.sync().unwrap();
+    assert_eq!(node.durable[LOGS[0]].len(), 3);
+    files.crash(UnsyncedPolicy::Drop);
+    node.assert_durable(&files, "");
+}
+
+#[test]
+fn truncation_that_cannot_write_the_appends_can_be_repeated() {
+    let files = MemDisk::new();
+    let mut node = node_with_unwritable_append(&files);
+    assert!(matches!(node.log(LOGS[0]).truncate_from(Index(3)), Err(LogError::DiskFull { .. })));
+    files.set_quota(None);
+    node.log(LOGS[0]).truncate_from(Index(3)).unwrap();
+    assert_eq!(entries_of(node.log(LOGS[0])), node.durable[LOGS[0]]);
+}
+
 #[test]
 fn failed_background_write_is_repeated_from_where_it_stopped() {
     let files = MemDisk::new();

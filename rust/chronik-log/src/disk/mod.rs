@@ -175,8 +175,8 @@ pub trait AppendJournal {
     fn revoke(&self, dir: &str) -> Result<(), DiskError>;
 }
 
-/// A call that blocks until queued appends are durable.
-pub type PendingCommit = Box<dyn FnOnce() -> Result<(), DiskError> + Send + Sync>;
+/// A call that blocks until queued appends are durable. It can be repeated after an error.
+pub type PendingCommit = Box<dyn Fn() -> Result<(), DiskError> + Send + Sync>;
 
 /// A call that opens a [pinned](Disk::pin) file for reading.
 pub type PinnedFile = Arc<dyn Fn() -> Result<Arc<dyn DiskFile>, DiskError> + Send + Sync>;

@@ -98,7 +98,7 @@ impl LogDir {
         SyncBatch {
             disk: Arc::clone(&self.disk),
             dir: self.name.clone(),
-            commits: [None, None],
+            commits: Vec::new(),
             files,
             with_dir: std::mem::take(&mut self.needs_sync),
             last_segment: None,

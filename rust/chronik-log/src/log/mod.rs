@@ -76,6 +76,7 @@ pub struct PartitionLog {
     /// The last entry that was written long enough ago to be indexed; see
     /// [`set_settled_through`](Self::set_settled_through).
     settled_through: Index,
+    postponed_sync: Option<Box<SyncBatch>>,
     recovery: RecoveryReport,
 }
 
@@ -153,10 +154,21 @@ impl PartitionLog {
         Ok(())
     }
 
-    /// Whether the log must be synced before the replica sends this turn's votes and acknowledgements. Always
-    /// false without fsync.
+    /// Whether the log must be synced before the replica sends this turn's votes and acknowledgements. Writes
+    /// without fsync never need that.
     pub fn needs_sync(&self) -> bool {
-        self.config.fsync && (self.state.needs_sync() || self.dir.needs_sync() || self.segments.needs_sync())
+        let has_writes = self.state.needs_sync() || self.dir.needs_sync() || self.segments.needs_sync();
+        (self.config.fsync && has_writes) || self.has_postponed_sync()
+    }
+
+    /// Makes the next batch include one that was [postponed](crate::SyncOutcome::Postponed). No later batch may be in
+    /// flight.
+    pub fn postpone_sync(&mut self, batch: Box<SyncBatch>) {
+        self.postponed_sync = Some(batch);
+    }
+
+    pub fn has_postponed_sync(&self) -> bool {
+        self.postponed_sync.is_some()
     }
 
     /// Returns everything that must be synced, or `None` if the log needs no sync. Later writes belong to the
@@ -175,7 +187,12 @@ impl PartitionLog {
         let newest = self.segments.all().last();
         let last_segment =
             newest.and_then(|segment| self.state.prepare_last_segment_update(segment.first_index));
-        Some(SyncBatch { commits, last_segment, ..self.dir.take_sync_batch(files, done) })
+        let commits = commits.into_iter().flatten().collect();
+        let mut batch = SyncBatch { commits, last_segment, ..self.dir.take_sync_batch(files, done) };
+        if let Some(postponed) = self.postponed_sync.take() {
+            batch.include(*postponed);
+        }
+        Some(batch)
     }
 
     /// Records a completed sync, unless the log was truncated after the batch was taken. Later writes store

@@ -812,6 +812,7 @@ impl Recovery {
             snapshots: Snapshots::new(snapshots),
             leftovers: Leftovers::new(),
             settled_through: Index(u64::MAX),
+            postponed_sync: None,
             recovery: self.report,
         };
         if log.log_start() < stored_log_start {

@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use chronik_log::{DiskError, LogError, SyncBatch, SyncDone};
+use chronik_log::{DiskError, LogError, SyncBatch, SyncOutcome};
 use chronik_wire::types::PartitionKey;
 
 use super::replicas::{Replicas, panic_text};
@@ -46,7 +46,7 @@ pub struct LogSync {
 #[derive(Debug)]
 pub struct LogSyncResult {
     key: PartitionKey,
-    result: Result<SyncDone, LogError>,
+    result: SyncOutcome,
 }
 
 impl SyncJob {
@@ -76,7 +76,7 @@ impl SyncJob {
     pub fn into_failed_report(self, reason: &str) -> SyncReport {
         let abandoned = |LogSync { key, batch, .. }| LogSyncResult {
             key,
-            result: Err(sync_error(batch.dir().to_owned(), reason.to_owned())),
+            result: failure(batch.dir().to_owned(), reason.to_owned()),
         };
         SyncReport { id: self.id, logs: self.logs.into_iter().map(abandoned).collect() }
     }
@@ -99,13 +99,14 @@ impl LogSync {
         let LogSync { key, batch, wait } = self;
         let dir = batch.dir().to_owned();
         let synced = catch_unwind(AssertUnwindSafe(|| batch.sync_in_steps(|| wait.record_step())));
-        let result = synced.unwrap_or_else(|panic| Err(sync_error(dir, panic_text(panic.as_ref()))));
+        let result = synced.unwrap_or_else(|panic| failure(dir, panic_text(panic.as_ref())));
         LogSyncResult { key, result }
     }
 }
 
-fn sync_error(dir: String, reason: String) -> LogError {
-    LogError::Disk(DiskError::Io { file: dir, action: "sync", source: std::io::Error::other(reason) })
+fn failure(dir: String, reason: String) -> SyncOutcome {
+    let source = std::io::Error::other(reason);
+    SyncOutcome::Failed(LogError::Disk(DiskError::Io { file: dir, action: "sync", source }))
 }
 
 impl SyncReport {
@@ -120,7 +121,7 @@ impl SyncReport {
 
     /// Whether the sync of any log failed. The replica of such a log stops when it receives the report.
     pub fn has_failed(&self) -> bool {
-        self.logs.iter().any(|log| log.result.is_err())
+        self.logs.iter().any(|log| matches!(log.result, SyncOutcome::Failed(_)))
     }
 }
 

@@ -111,6 +111,7 @@ impl Replica {
             && self.member.accepts_input()
             && self.appends.is_idle()
             && self.readies.is_idle()
+            && !self.log().has_postponed_sync()
             && !self.read_index.needs_group()
             && self.incoming_snapshot.is_idle()
             && self.prefix_transfer.is_idle()

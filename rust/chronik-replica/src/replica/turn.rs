@@ -24,7 +24,7 @@
 //! A *tick* advances Raft's timers and expires deadlines. Any `Ready` that results from it is processed in
 //! the next turn.
 
-use chronik_log::{LogError, SyncBatch, SyncDone};
+use chronik_log::{LogError, SyncBatch, SyncOutcome};
 use chronik_mutants::{Mutant, is_injected};
 use raft::Ready;
 
@@ -64,6 +64,10 @@ impl Replica {
         }
         self.resume_isr_timers(&shared.env);
         if self.readies.is_stalled(&self.member) || self.member.storage().has_postponed_read() {
+            self.member.mark_dirty(&mut shared.queues);
+        }
+        if self.log().has_postponed_sync() {
+            shared.queues.unsynced.insert(self.key());
             self.member.mark_dirty(&mut shared.queues);
         }
         // Raft is paused until the stalled `Ready` is written. Only the timeouts of transfers, ReadIndex
@@ -277,11 +281,7 @@ impl Replica {
         match written {
             Ok(()) => {}
             Err(error) if is_disk_full_or_transient(&error) => {
-                if shared.env.should_log_stall() {
-                    tracing::warn!(node = %self.member.node(), %error, "replica is paused until writes succeed again");
-                }
-                self.member.disk_budget.record_disk_full(&shared.env);
-                shared.env.disk_monitor.record_failed_write(&error, shared.env.now_ms);
+                self.record_transient_error(&error, &mut shared.env);
                 self.member.stall(ready);
                 return;
             }
@@ -302,6 +302,14 @@ impl Replica {
         }
     }
 
+    fn record_transient_error(&mut self, error: &LogError, env: &mut Environment) {
+        if env.should_log_stall() {
+            tracing::warn!(node = %self.member.node(), %error, "replica is paused until writes succeed again");
+        }
+        self.member.disk_budget.record_disk_full(env);
+        env.disk_monitor.record_failed_write(error, env.now_ms);
+    }
+
     /// Writes the snapshot, the entries and the hard state of a `Ready`, in this order.
     fn write_ready(&mut self, ready: &Ready, shared: &mut Shared) -> Result<(), LogError> {
         if !ready.snapshot().is_empty() {
@@ -315,18 +323,24 @@ impl Replica {
         if self.member.is_stopped() { None } else { self.readies.take_sync_batch(&mut self.member) }
     }
 
-    /// Handles the result of the sync in flight. A failed sync stops the replica and is never retried.
-    pub(crate) fn on_synced(&mut self, result: Result<SyncDone, LogError>, shared: &mut Shared) {
+    /// Handles the result of the sync in flight. A failed sync stops the replica and is never retried. The next tick
+    /// repeats a postponed one.
+    pub(crate) fn on_synced(&mut self, result: SyncOutcome, shared: &mut Shared) {
         if self.member.is_stopped() {
             return;
         }
         match result {
-            Ok(done) => {
+            SyncOutcome::Done(done) => {
                 self.readies.on_synced(done, &mut self.member, &shared.env, &mut shared.outbox);
                 self.complete_ready_appends(&shared.env);
                 self.member.mark_dirty(&mut shared.queues);
             }
-            Err(error) => {
+            SyncOutcome::Postponed(batch, error) => {
+                self.record_transient_error(&error, &mut shared.env);
+                self.member.log_mut().postpone_sync(batch);
+                self.member.mark_dirty(&mut shared.queues);
+            }
+            SyncOutcome::Failed(error) => {
                 shared.env.counters.sync_failures.increment();
                 self.stop_on_log_error("log sync failed", &error, shared);
             }

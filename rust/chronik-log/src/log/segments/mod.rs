@@ -172,7 +172,7 @@ impl Segments {
     pub(super) fn sync_all(&self, dir: &mut LogDir) -> Result<(), LogError> {
         for ordinal in 0..self.segments.len() {
             let file = self.open(ordinal, dir)?;
-            dir.poison_unless_disk_full(file.sync())?;
+            dir.poison_unless_transient(file.sync())?;
         }
         Ok(())
     }
