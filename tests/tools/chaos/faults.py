@@ -78,7 +78,8 @@ class Faults:
             if not self._servers.nodes[id].is_running():
                 self._servers.start(id)
         self._network.recover()
-        self._wait_until_healthy()
+        # No client notices a stopped replica while the other two work, and a full disk hides its log message.
+        self._servers.nodes.wait_until_healthy(topics=None)
 
     # Process faults.
 
