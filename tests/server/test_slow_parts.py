@@ -116,6 +116,26 @@ def test_a_leader_whose_syncs_hang_is_replaced_and_reports_why(start):
     wait_for(lambda: all(cluster.web(id).status("/readyz") == 200 for id in others(1)), TIMEOUT)
 
 
+@needs_proxy
+@slow("waits for an election and for the detection of a stall")
+def test_a_former_leader_whose_syncs_hang_still_responds_while_its_log_conflicts(start):
+    cluster = start(SYNC, shards=(1, 1, 1), settings=LONG_TIMEOUTS)
+    cluster.create_topic("orders", [1])
+    assert_writable(cluster, "orders", 1, [1])
+    cluster.network.isolate(1)
+    with send_write(cluster, 1, "orders"):
+        wait_for_leaders_among(cluster, "orders", others(1))
+    cluster.disks[1].stall(SYNC)
+    # The proxy now delivers the new leader's first entry, which replaces the unacknowledged record.
+    cluster.network.recover()
+    cluster.servers[1].wait_for_log("the disk has stalled")
+    with Connection(cluster.servers[1].address, timeout=10) as connection:
+        assert connection.produce("orders", [b"misdirected"]).error_code != 0
+        assert connection.metadata(["orders"]).topics[0].partitions[0].leader != 1
+    cluster.disks[1].recover()
+    cluster.servers.wait_until_healthy(["orders"])
+
+
 def test_a_stopping_leader_stays_until_its_successor_leads(start):
     cluster = start(SYNC, settings=LONG_TIMEOUTS)
     with Connection(cluster.servers[1].address) as connection:

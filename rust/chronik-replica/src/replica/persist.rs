@@ -6,6 +6,10 @@
 //!
 //! Heartbeats and their responses do not wait, provided that the term and the vote are durable. They acknowledge no
 //! entry, and a leader whose followers responded only after each slow sync would step down for lack of a quorum.
+//!
+//! A `Ready` that truncates the log or installs a snapshot syncs on the shard's own thread. If that sync hung, no client of
+//! the shard would get a response, or learn of the new leaders. Such a `Ready` therefore first waits for a *probe*, which is
+//! an ordinary sync job that shows that the disk responds.
 
 use std::collections::VecDeque;
 
@@ -29,12 +33,21 @@ struct UnsyncedReady {
     messages: Vec<Message>,
 }
 
+/// The progress of the probe that the next `Ready` waits for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Probe {
+    Requested,
+    InFlight,
+    Passed,
+}
+
 /// Tracks every `Ready` that is not durable yet.
 #[derive(Default)]
 pub(super) struct PendingReadies {
     unsynced: VecDeque<UnsyncedReady>,
     /// The number of the newest `Ready` that the sync in flight covers.
     syncing: Option<u64>,
+    probe: Option<Probe>,
     /// The term and vote that were last written, and the number of the `Ready` that changed them.
     vote: ((Term, u64), u64),
     /// Whether the replica is listed in [`WorkQueues::commit_writes`].
@@ -89,6 +102,28 @@ impl PendingReadies {
         sync_or_schedule(member, env, queues)
     }
 
+    /// Returns whether `ready` must wait for a probe, and requests the probe the first time.
+    pub(super) fn wait_for_probe(
+        &mut self,
+        ready: &Ready,
+        member: &mut RaftMember,
+        env: &Environment,
+        queues: &mut WorkQueues,
+    ) -> Result<bool, LogError> {
+        let log = member.log_mut();
+        let truncates = ready.entries().first().is_some_and(|first| Index(first.index) <= log.last_index());
+        let has_sync_jobs = env.config.sync == SyncMode::Deferred && log.config().fsync;
+        if !has_sync_jobs || (!truncates && ready.snapshot().is_empty()) {
+            return Ok(false);
+        }
+        if self.probe.is_none() {
+            log.set_hard_state(log.hard_state(), true)?;
+            queues.unsynced.insert(member.key());
+            self.probe = Some(Probe::Requested);
+        }
+        Ok(self.probe != Some(Probe::Passed))
+    }
+
     /// Reports a written `Ready` to Raft, and either syncs it now or leaves it to the next sync job.
     ///
     /// # Errors
@@ -101,6 +136,7 @@ impl PendingReadies {
         outbox: &mut Outbox,
         queues: &mut WorkQueues,
     ) -> Result<(), LogError> {
+        self.probe = None;
         let number = ready.number();
         let installed = (!ready.snapshot().is_empty()).then(|| ready.snapshot().get_metadata().index);
         let mut messages = ready.take_persisted_messages();
@@ -169,7 +205,12 @@ impl PendingReadies {
 
     /// Returns this replica's part of the host's next sync job, if it has anything to sync.
     pub(super) fn take_sync_batch(&mut self, member: &mut RaftMember) -> Option<SyncBatch> {
-        let batch = member.log_mut().take_sync_batch()?;
+        let batch = member.log_mut().take_sync_batch();
+        if self.probe == Some(Probe::Requested) {
+            // Without a batch, the log has just been synced on this thread.
+            self.probe = Some(if batch.is_some() { Probe::InFlight } else { Probe::Passed });
+        }
+        let batch = batch?;
         self.syncing = self.unsynced.back().map(|unsynced| unsynced.number);
         Some(batch)
     }
@@ -184,6 +225,9 @@ impl PendingReadies {
     ) {
         member.log_mut().on_synced(done);
         env.counters.syncs.increment();
+        if self.probe == Some(Probe::InFlight) {
+            self.probe = Some(Probe::Passed);
+        }
         if let Some(number) = self.syncing.take() {
             self.on_persisted(number, member, env, outbox);
         }

@@ -269,10 +269,15 @@ impl Replica {
         self.persist_and_apply(ready, shared);
     }
 
-    /// Writes a `Ready`, starts its sync and applies its committed entries. If the disk is full, keeps the
-    /// `Ready` for a retry instead.
+    /// Writes a `Ready`, starts its sync and applies its committed entries. If the disk is full or must be
+    /// probed first, keeps the `Ready` for a retry instead.
     fn persist_and_apply(&mut self, mut ready: Ready, shared: &mut Shared) {
-        let mut written = self.write_ready(&ready, shared);
+        let mut written =
+            match self.readies.wait_for_probe(&ready, &mut self.member, &shared.env, &mut shared.queues) {
+                Ok(true) => return self.member.stall(ready),
+                Ok(false) => self.write_ready(&ready, shared),
+                Err(error) => Err(error),
+            };
         if written.as_ref().is_err_and(|error| {
             self.member.disk_budget.release_preallocated_reserve(ready.entries(), error, &shared.env)
         }) {

@@ -364,7 +364,7 @@ impl RaftMember {
         self.raw.ready()
     }
 
-    /// Keeps a `Ready` that could not be written because the disk is full. Raft is paused until its retry.
+    /// Keeps a `Ready` that cannot be written yet, usually because the disk is full. Raft is paused until its retry.
     pub(super) fn stall(&mut self, ready: Ready) {
         self.raw.stalled = Some(Box::new(ready));
     }
