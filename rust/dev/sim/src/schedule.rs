@@ -37,6 +37,8 @@ use crate::simulation::{ClusterSnapshot, RewindStep, Simulation};
 const NOISY_SETUP_US: u64 = 60_000_000;
 /// Simulated time within which each recovery step must complete, in microseconds.
 const LIVENESS_US: u64 = 30_000_000;
+/// A setting such as a retention check every millisecond uses up the event limit before a client's request times out.
+const EVENT_LIMIT_RENEWALS_MAX: u32 = 3;
 /// Simulated time within which background work must complete, in microseconds. The work may first have to
 /// wait 30 s for a dead replica to leave the ISR.
 const BACKGROUND_US: u64 = 60_000_000;
@@ -273,10 +275,8 @@ impl Schedule {
         if self.simulation.are_guarantees_void() {
             return self.check_divergence();
         }
-        let until_us = self.simulation.env.now_us() + LIVENESS_US;
-        let workload = Rc::clone(&self.workload);
-        if !self.simulation.run_until(until_us, |_| workload.active_client_count() == 0) {
-            let (active, state) = (workload.active_client_count(), self.simulation.describe_problems());
+        if !self.wait_for_clients() {
+            let (active, state) = (self.workload.active_client_count(), self.simulation.describe_problems());
             let text = format!("{active} clients have not finished 30 s after the last fault{state}");
             self.findings.push(Finding::new("liveness", text));
         }
@@ -364,6 +364,21 @@ impl Schedule {
             let text = format!("a membership change is incomplete 30 s after the last fault: {text}");
             self.findings.push(Finding::new("liveness", text));
         }
+    }
+
+    /// Returns whether all clients finish in time. The final check needs that, because the client of the recreated
+    /// topic must delete the records that no final read covers.
+    fn wait_for_clients(&mut self) -> bool {
+        let until_us = self.simulation.env.now_us() + LIVENESS_US;
+        let workload = Rc::clone(&self.workload);
+        let renewals =
+            if self.simulation.plan.cluster.allows_progress() { 0 } else { EVENT_LIMIT_RENEWALS_MAX };
+        (0..=renewals).any(|attempt| {
+            if attempt > 0 {
+                self.simulation.renew_event_limit();
+            }
+            self.simulation.run_until(until_us, |_| workload.active_client_count() == 0)
+        })
     }
 
     fn run_final_reads(&mut self, topics: &Rc<[Topic]>) {
