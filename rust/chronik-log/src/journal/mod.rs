@@ -269,8 +269,6 @@ impl AppendJournal for Journal {
     }
 
     fn revoke(&self, dir: &str) -> Result<(), DiskError> {
-        // A truncation would also write the buffered appends, but cannot be repeated after an error.
-        self.flush_dir(dir)?;
         match self.writer().filter(|_| !is_injected(Mutant::JournalNotRevoked)) {
             Some(writer) if !writer.revoke(dir)? => self.remove(),
             _ => Ok(()),
