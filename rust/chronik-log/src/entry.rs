@@ -3,7 +3,7 @@
 //! The header holds everything that a lookup needs (index, offsets, timestamp), so a lookup can skip the
 //! payloads. It also holds `synced_through`, the last index that was known to be synced when the entry was
 //! written. Recovery uses that index to distinguish a torn write from corruption of synced entries; see
-//! `log/recovery.rs`.
+//! `log/recovery`.
 //!
 //! ```text
 //! 0 magic · 4 crc of location and 8..64 · 8 data crc · 12 data length · 16 index · 24 term · 32 base offset

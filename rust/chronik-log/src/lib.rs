@@ -6,7 +6,7 @@
 //! files, uses threads and clocks.
 //!
 //! # The interface
-//! - *Opening*: [`PartitionLog::open`] recovers a log, as described in `log/recovery.rs`. A new log creates
+//! - *Opening*: [`PartitionLog::open`] recovers a log, as described in `log/recovery`. A new log creates
 //!   no files before its first write.
 //! - *Raft writes*: [`append`](PartitionLog::append), [`set_hard_state`](PartitionLog::set_hard_state) and
 //!   [`install_snapshot`](PartitionLog::install_snapshot). The caller then calls
@@ -58,7 +58,7 @@
 //! # Invariants
 //! - Recovery never truncates a synced entry: either the entry is intact, or the log fails to open. The one
 //!   exception is corruption of the most recent sync that looks exactly like a torn write; see
-//!   `log/recovery.rs`.
+//!   `log/recovery`.
 //! - A synced hard state is never forgotten. If it is corrupt, the log fails to open.
 //! - A log fails to open if a file with synced entries is missing, and a failed open deletes no data.
 //! - The log begins at index 1 or directly after a stored snapshot. Earlier records exist only in a compacted

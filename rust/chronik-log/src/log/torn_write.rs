@@ -2,7 +2,7 @@
 //!
 //! A file system writes whole sectors, in any order, and may extend a file before the data is written. After
 //! a power failure, unwritten bytes are therefore either missing at the end of the file or read as zeros up
-//! to a sector boundary. Recovery decides what to do with the result; see `log/recovery.rs`.
+//! to a sector boundary. Recovery decides what to do with the result; see `log/recovery`.
 
 use crate::disk::{DiskError, DiskFile};
 use crate::limits::{SCAN_WINDOW_BYTES, SECTOR_BYTES};
