@@ -40,7 +40,7 @@ impl Connections {
     }
 
     /// Replaces a closed connection, unless the new one would have to authenticate first.
-    fn get_or_connect(&self, node: NodeId, listener: Listener) -> Rc<ClientEnd> {
+    pub(super) fn get_or_connect(&self, node: NodeId, listener: Listener) -> Rc<ClientEnd> {
         let connect = || Rc::new(ClientEnd::connect(&self.env, node, listener));
         let mut open = self.open.borrow_mut();
         let connection = open.entry((node, listener)).or_insert_with(connect);

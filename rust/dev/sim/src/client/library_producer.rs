@@ -1,7 +1,7 @@
 //! An idempotent producer that reacts as one of the [libraries](super::libraries) does. It writes to all partitions with
 //! one producer ID, and is sometimes idle for long enough that the ID expires.
 
-use std::cell::Cell;
+use std::cell::{Cell, OnceCell};
 use std::rc::Rc;
 
 use chronik_history::{ACKS_ALL, Producer};
@@ -15,6 +15,7 @@ use super::producer::{init_producer, report_out_of_sequence};
 use super::route::{Route, WRITE_TIMEOUT_US};
 use super::{Client, TopicPartition};
 use crate::finding::Fact;
+use crate::sockets::{ClientEnd, Listener};
 
 /// The `timeout_ms` of a request. The libraries have 30 or 40 s, which would outlast the recovery phase of a schedule.
 const REQUEST_TIMEOUT_MS: u64 = 20_000;
@@ -54,6 +55,20 @@ enum Next {
     NewEpochAfterSequenceError,
     NewEpochAfterFailure,
     NewProducer,
+}
+
+/// The first error of a partition in a round, on its way to the producer.
+#[derive(Default)]
+struct FirstError {
+    connection: OnceCell<Rc<ClientEnd>>,
+    has_arrived: Cell<bool>,
+}
+
+impl FirstError {
+    /// A close cannot overtake a response, so the producer knows the error before it opens another connection.
+    fn is_known(&self) -> bool {
+        self.has_arrived.get() || self.connection.get().is_some_and(|connection| connection.is_closed())
+    }
 }
 
 struct LibraryProducer<'a> {
@@ -145,17 +160,18 @@ impl LibraryProducer<'_> {
     /// until its requests in flight have ended, so its last batches may have no result.
     async fn send_pending(&self, queues: &[Queue]) -> Vec<Vec<Result<(), ErrorCode>>> {
         let client = self.client;
-        let has_failed = vec![Cell::new(false); queues.len()];
+        let errors: Vec<_> = queues.iter().map(|_| FirstError::default()).collect();
+        let listener = if client.is_pinned { Listener::Pinned } else { Listener::Kafka };
         let (mut sends, mut delay_us) = (Vec::new(), 0);
         for position in 0..self.library.batches_in_flight as usize {
-            for (index, (queue, has_failed)) in queues.iter().zip(&has_failed).enumerate() {
+            for (index, (queue, error)) in queues.iter().zip(&errors).enumerate() {
                 let Some((pending, node)) = queue.pending.get(position).zip(queue.route.leader) else {
                     continue;
                 };
                 delay_us += if client.random.chance(300) { client.random.below(GAP_US_MAX) } else { 0 };
                 sends.push(Box::pin(async move {
                     client.sleep(delay_us).await;
-                    if has_failed.get() {
+                    if error.is_known() {
                         return None;
                     }
                     let attempt = Attempt {
@@ -165,13 +181,14 @@ impl LibraryProducer<'_> {
                         timeout_ms: REQUEST_TIMEOUT_MS,
                         client_timeout_us: WRITE_TIMEOUT_US,
                     };
+                    let connection = client.connections.get_or_connect(node, listener);
                     let result = pending.batch.send_once(client, &queue.route.partition, attempt).await;
                     if let Err(code) = result {
-                        // A client notices a failed connection before it opens the next one.
+                        error.connection.get_or_init(|| connection);
                         if code != ErrorCode::NETWORK_EXCEPTION {
                             client.sleep(self.latency_us).await;
                         }
-                        has_failed.set(true);
+                        error.has_arrived.set(true);
                     }
                     Some((index, result.map(drop)))
                 }));
