@@ -1,6 +1,8 @@
 //! Tests of the group coordinator with the classic protocol. Each partition of `__consumer_offsets` has one
 //! coordinator, which runs at that partition's leader.
 
+use std::pin::pin;
+
 use crate::harness::client::{PRODUCE_VERSION, produce_request, single_record};
 use crate::harness::{Options, TestCluster, new_connection};
 use bytes::Bytes;
@@ -51,6 +53,41 @@ fn join_request(member: &str) -> JoinGroupRequest {
             metadata: Bytes::from_static(b"wants t"),
         }],
         ..JoinGroupRequest::default()
+    }
+}
+
+fn commit_request(member: Option<&(String, i32)>, topic: &str, offset: i64) -> OffsetCommitRequest {
+    let (member_id, generation) = member.cloned().unwrap_or((String::new(), -1));
+    OffsetCommitRequest {
+        group_id: GROUP.to_owned(),
+        generation_id_or_member_epoch: generation,
+        member_id,
+        topics: vec![OffsetCommitRequestTopic {
+            name: topic.to_owned(),
+            partitions: vec![OffsetCommitRequestPartition {
+                partition_index: 0,
+                committed_offset: offset,
+                committed_metadata: Some("mine".to_owned()),
+                ..OffsetCommitRequestPartition::default()
+            }],
+            ..OffsetCommitRequestTopic::default()
+        }],
+        ..OffsetCommitRequest::default()
+    }
+}
+
+fn offset_fetch_request(topic: &str, partition: i32) -> OffsetFetchRequest {
+    OffsetFetchRequest {
+        groups: vec![OffsetFetchRequestGroup {
+            group_id: GROUP.to_owned(),
+            topics: Some(vec![OffsetFetchRequestTopics {
+                name: topic.to_owned(),
+                partition_indexes: vec![partition],
+                ..OffsetFetchRequestTopics::default()
+            }]),
+            ..OffsetFetchRequestGroup::default()
+        }],
+        ..OffsetFetchRequest::default()
     }
 }
 
@@ -134,23 +171,7 @@ impl TestCluster {
         topic: &str,
         offset: i64,
     ) -> ErrorCode {
-        let (member_id, generation) = member.cloned().unwrap_or((String::new(), -1));
-        let request = OffsetCommitRequest {
-            group_id: GROUP.to_owned(),
-            generation_id_or_member_epoch: generation,
-            member_id,
-            topics: vec![OffsetCommitRequestTopic {
-                name: topic.to_owned(),
-                partitions: vec![OffsetCommitRequestPartition {
-                    partition_index: 0,
-                    committed_offset: offset,
-                    committed_metadata: Some("mine".to_owned()),
-                    ..OffsetCommitRequestPartition::default()
-                }],
-                ..OffsetCommitRequestTopic::default()
-            }],
-            ..OffsetCommitRequest::default()
-        };
+        let request = commit_request(member, topic, offset);
         self.call(node, COMMIT_VERSION, &request).topics[0].partitions[0].error_code
     }
 
@@ -161,19 +182,7 @@ impl TestCluster {
         topic: &str,
         partition: i32,
     ) -> (ErrorCode, i64) {
-        let request = OffsetFetchRequest {
-            groups: vec![OffsetFetchRequestGroup {
-                group_id: GROUP.to_owned(),
-                topics: Some(vec![OffsetFetchRequestTopics {
-                    name: topic.to_owned(),
-                    partition_indexes: vec![partition],
-                    ..OffsetFetchRequestTopics::default()
-                }]),
-                ..OffsetFetchRequestGroup::default()
-            }],
-            ..OffsetFetchRequest::default()
-        };
-        let response = self.call(node, OFFSET_FETCH_VERSION, &request);
+        let response = self.call(node, OFFSET_FETCH_VERSION, &offset_fetch_request(topic, partition));
         let group = &response.groups[0];
         let offset = group.topics.first().map_or(-1, |topic| topic.partitions[0].committed_offset);
         (group.error_code, offset)
@@ -262,6 +271,31 @@ fn deposed_coordinator_does_not_return_stale_offsets() {
     cluster.heal_links();
     let again = cluster.await_group_coordinator(node);
     assert_eq!(cluster.fetch_committed_offset(again, "t", 0), (ErrorCode::NONE, 2));
+}
+
+#[test]
+fn commit_in_flight_does_not_confirm_a_later_read_of_a_deposed_coordinator() {
+    let mut cluster = start_cluster();
+    let node = cluster.await_group_coordinator(NodeId(1));
+    let others = [node.0 % 3 + 1, (node.0 + 1) % 3 + 1].map(NodeId);
+    others.iter().for_each(|other| cluster.hold_link(*other, node));
+    let commit = pin!(cluster.start_request(node, false, COMMIT_VERSION, &commit_request(None, "t", 1)));
+    assert!(cluster.run_for_ms(5, commit).is_none(), "the followers' acknowledgements are held");
+    cluster.freeze(node);
+    while cluster.find_group_coordinator(others[0], false).node_id == node.0 {
+        cluster.advance_ms(50);
+    }
+    let next = cluster.await_group_coordinator(others[0]);
+    assert_eq!(cluster.fetch_committed_offset(next, "t", 0), (ErrorCode::NONE, 1));
+    assert_eq!(cluster.commit_offset(next, None, "t", 2), ErrorCode::NONE);
+
+    cluster.thaw(node);
+    let request = offset_fetch_request("t", 0);
+    let mut fetch = pin!(cluster.start_request(node, false, OFFSET_FETCH_VERSION, &request));
+    assert!(cluster.run_for_ms(5, fetch.as_mut()).is_none(), "the read waits for a confirmation");
+    others.iter().for_each(|other| cluster.release_link(*other, node));
+    let group = cluster.run(fetch).expect("open").expect("a response").groups.remove(0);
+    assert_eq!(group.error_code, ErrorCode::NOT_COORDINATOR, "{group:?}");
 }
 
 #[test]

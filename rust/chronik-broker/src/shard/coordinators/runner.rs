@@ -4,11 +4,12 @@
 //! no lock and its appends keep their order. Replies and marker requests are held back until they are
 //! confirmed, in one of two ways:
 //!
-//! - If the state machine has appends in flight, its output waits until the newest one is committed, because
-//!   the output may depend on any of them.
-//! - Otherwise the output waits at the read gate, which is entered after the output was produced. Passing the
-//!   gate proves that this node was still the leader at that time, so a deposed coordinator never returns
-//!   stale state.
+//! - An output that comes with an append waits until that append is committed.
+//! - Any other output waits at the read gate, which is entered after the output was produced.
+//!
+//! Either proves that this node was still the leader when it produced the output, so a deposed coordinator never
+//! returns stale state. An earlier append does not prove that, because it may have been committed just before an election.
+//! Outputs are released in order, because each may depend on all earlier appends.
 //!
 //! The record that completes a transaction *lingers* until the next output, usually the producer's next transaction, so that
 //! both share a sync. The EndTxn response depends only on the decision and the markers, which are already committed.
@@ -28,7 +29,7 @@ use chronik_metadata::{Action, MetaImage};
 use chronik_mutants::{Mutant, is_injected};
 use chronik_replica::{
     Acks, AppendError, AppendReceiver, Charge, GateError, GateErrorKind, GatePass, Host, LeaderChange,
-    MemoryUse,
+    MemoryUse, ReadView,
 };
 use chronik_wire::batch::{BatchBuilder, BuildError};
 use chronik_wire::types::{LeaderEpoch, PartitionKey};
@@ -99,6 +100,12 @@ impl Coordinators {
         let settle = Action::SettleLosses { coordinator: key, count: image.losses.count };
         let reply = self.controller.call(settle, deadline_ms).await.ok()?;
         self.controller.await_image(deadline_ms, |image| image.offset >= reply.offset).await.then_some(())
+    }
+
+    /// Returns the view of the local replica, if it is the established leader of `epoch`.
+    fn view_as_leader(&self, key: PartitionKey, epoch: LeaderEpoch) -> Option<ReadView> {
+        let view = self.hosts.own_host().borrow().view(key).ok()?;
+        (view.is_established_leader && view.leader_epoch == epoch).then_some(view)
     }
 
     fn clock(&self) -> &ClusterClock {
@@ -173,7 +180,7 @@ struct LingeringBatch {
 
 /// The event that makes it safe to release the state machine's output.
 enum Confirmation {
-    /// Everything that the state machine has appended so far is committed.
+    /// The output's own append is committed.
     Append(AppendReceiver),
     /// The read gate confirms that this node is still the leader.
     Gate(GateReceiver),
@@ -255,13 +262,8 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
         {
             shard.adjust_to_losses::<K>(key, partition, epoch, &image).await?;
         }
-        let view = shard.hosts.own_host().borrow().view(key).ok()?;
-        if !view.is_established_leader
-            || view.leader_epoch != epoch
-            || partition.leader_epoch.get() != Some(epoch)
-        {
-            return None;
-        }
+        let view =
+            shard.view_as_leader(key, epoch).filter(|_| partition.leader_epoch.get() == Some(epoch))?;
         let (state, markers) = partition.clone_state_and_subscribe_to_markers();
         let state_machine = K::activate(
             state,
@@ -485,12 +487,12 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
         );
     }
 
-    /// Appends the state machine's batches, and holds back its replies and marker requests until all appends
-    /// in flight are committed or, if there are none, the read gate is passed.
+    /// Appends the state machine's batches, and holds back its replies and marker requests until they are confirmed.
     fn process_output(&mut self, output: Output<K::Reply>) -> NextStep {
         self.charge.set(self.state_machine.memory_bytes());
         let has_appends = !output.batches.is_empty();
         self.record_on_timeline(&output.batches);
+        let earlier_count = self.pending.len();
         let lingering =
             std::mem::take(&mut self.lingering).into_iter().map(|entry| (entry.batch, Some(entry.commit)));
         for (batch, commit) in lingering.chain(output.batches.into_iter().map(|batch| (batch, None))) {
@@ -528,12 +530,9 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
         if replies.is_empty() && marker_requests.is_empty() {
             return NextStep::Continue;
         }
-        match self.pending.back_mut() {
-            Some(newest) if matches!(newest.confirmation, Confirmation::Append(_)) => {
-                newest.replies.extend(replies);
-                newest.marker_requests.extend(marker_requests);
-            }
-            _ => {
+        match self.pending.range_mut(earlier_count..).next_back() {
+            Some(own_append) => (own_append.replies, own_append.marker_requests) = (replies, marker_requests),
+            None => {
                 let deadline_ms = self.shard.runtime.now_ms() + self.shard.config.gate_cap_ms;
                 let confirmation = Confirmation::Gate(self.host().enter_gate(self.key, deadline_ms));
                 self.pending.push_back(PendingOutput {
@@ -578,8 +577,14 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
     fn on_confirmation(&mut self, outcome: ConfirmationResult) -> NextStep {
         let oldest = self.pending.pop_front();
         self.pending_before_cleanup = self.pending_before_cleanup.saturating_sub(1);
-        let PendingOutput { replies, marker_requests, .. } =
+        let PendingOutput { confirmation, replies, marker_requests, .. } =
             oldest.expect("a confirmation belongs to the oldest pending output");
+        // A follower passes the read gate too, once it has applied the records of the next coordinator.
+        if matches!(confirmation, Confirmation::Gate(_))
+            && self.shard.view_as_leader(self.key, self.epoch).is_none()
+        {
+            return NextStep::Stop;
+        }
         match outcome {
             ConfirmationResult::Confirmed => {
                 self.spawn_marker_writers(marker_requests);
