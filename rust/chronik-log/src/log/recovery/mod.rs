@@ -58,7 +58,6 @@ use std::sync::Arc;
 use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::types::Offset;
 
-use self::scan::InvalidData;
 use super::PartitionLog;
 use super::compacted::CompactedState;
 use super::dir::LogDir;
@@ -149,6 +148,15 @@ enum OpenMode {
     Existing,
     Repairable,
     Frozen { fsync: bool, is_repairable: bool },
+}
+
+/// The location of the first invalid data that the scan found, and why it is invalid.
+struct InvalidData {
+    ordinal: usize,
+    position: u64,
+    reason: &'static str,
+    /// Whether a power failure before the sync could have caused it.
+    may_be_torn: bool,
 }
 
 fn recover(

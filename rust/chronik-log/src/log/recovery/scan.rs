@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use chronik_mutants::{Mutant, is_injected};
 
-use super::Recovery;
+use super::{InvalidData, Recovery};
 use crate::Index;
 use crate::disk::DiskFile;
 use crate::entry::{ENTRY_HEADER_BYTES, EntryHeader};
@@ -18,15 +18,6 @@ use crate::segment_header::{SEGMENT_HEADER_BYTES, SegmentHeader};
 use crate::sparse_index::SparseIndex;
 
 const UNREADABLE: &str = "the device cannot read it";
-
-/// The location of the first invalid data that the scan found, and why it is invalid.
-pub(super) struct InvalidData {
-    pub(super) ordinal: usize,
-    pub(super) position: u64,
-    pub(super) reason: &'static str,
-    /// Whether a power failure before the sync could have caused it.
-    pub(super) may_be_torn: bool,
-}
 
 impl Recovery {
     /// Loads a segment's metadata from its index file, which may describe only the beginning of the segment.
